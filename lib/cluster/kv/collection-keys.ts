@@ -1,15 +1,38 @@
-/** The rows that lists and counts read: clients' keys, with one row for each collection and none for its members. */
+/**
+ * The rows that lists and counts read: clients' keys, with one row for each collection and none for its members.
+ *
+ * A row's key starts with a row letter, which says what kind of row it is. Lists read ENTRY (every key) or SEVERAL (keys with siblings).
+ * Two views are laid over the storage:
+ * - `withCollections` adds a row for each collection, because a collection may have no ENTRY row of its own;
+ * - `withoutReserved` skips the reserved keys, among them the members of collections and the keys of other databases.
+ */
 import { LISTED, MIXED } from "../../core/collections/rows.ts";
 import { BINARY_KEY_BYTES } from "../../core/data/binary-keys.ts";
 import { ENTRY, keyToBytes, prefixEnd, SEVERAL } from "../../core/data/layout.ts";
 import { AFTER_BINARY_KEYS, OTHER_DATABASES, RESERVED } from "../../core/data/reserved-keys.ts";
 import { MergedReader, type RangeReader } from "../../core/partitions/merged-reader.ts";
-import type { StorageKey, StoragePage } from "../../core/ports.ts";
+import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
 
 /** The record of a key without values of its own. */
 const NO_VALUES = Uint8Array.of(0);
 
 const NO_ROWS: StoragePage = { rows: [], more: false };
+
+type ReadRange = RangeReader["range"];
+type CountRange = NonNullable<RangeReader["count"]>;
+
+/** Includes `from` and excludes `to`. */
+interface KeyRange {
+  readonly from: StorageKey;
+  readonly to: StorageKey;
+}
+
+/** How a view answers a read and a count, given the storage's own function for it. */
+interface View {
+  readonly get: RangeReader["get"];
+  range(read: ReadRange, range: KeyRange, limit: number, isReverse: boolean): StoragePage;
+  count(count: CountRange, range: KeyRange, limit: number): StorageCount;
+}
 
 /** Whether a list or a watch with this prefix covers the key. Both are byte strings. */
 export function isCoveredBy(prefix: string, key: string): boolean {
@@ -28,62 +51,71 @@ function withCollections(storage: RangeReader): RangeReader {
   return new MergedReader([storage, renamed(storage, LISTED, ENTRY), renamed(storage, MIXED, SEVERAL)]);
 }
 
-/** Shows the derived rows of one kind under another row letter. */
-function renamed(storage: RangeReader, kind: StorageKey, letter: StorageKey): RangeReader {
-  const inward = (key: StorageKey): StorageKey => (key.startsWith(letter) ? kind + key.slice(letter.length) : prefixEnd(kind));
-  const outward = (key: StorageKey): StorageKey => letter + key.slice(kind.length);
-  const page = (read: RangeReader["range"]): RangeReader["range"] => {
-    return (from, to, limit) => {
-      const { rows, more } = from.startsWith(letter) ? read(inward(from), inward(to), limit) : NO_ROWS;
-      return { rows: rows.map(({ key }) => ({ key: outward(key), value: NO_VALUES })), more };
-    };
-  };
-  return {
+/** Shows the rows that start with `storedAs` as rows without values that start with `shownAs`. Under other row letters it is empty. */
+function renamed(storage: RangeReader, storedAs: StorageKey, shownAs: StorageKey): RangeReader {
+  const toShown = (key: StorageKey): StorageKey => shownAs + key.slice(storedAs.length);
+  // The end of a range may lie beyond the row letter.
+  const toStored = (key: StorageKey): StorageKey => (key.startsWith(shownAs) ? storedAs + key.slice(shownAs.length) : prefixEnd(storedAs));
+  return readerOf(storage, {
     get: () => undefined,
-    range: page((...range) => storage.range(...range)),
-    ...(storage.rangeBack && { rangeBack: page((...range) => storage.rangeBack!(...range)) }),
-    ...(storage.count && {
-      count(from, to, limit) {
-        if (!from.startsWith(letter)) return { count: 0, next: undefined };
-        const { count, next } = storage.count!(inward(from), inward(to), limit);
-        return { count, next: next && outward(next) };
-      },
-    }),
-  };
+    range(read, { from, to }, limit) {
+      if (!from.startsWith(shownAs)) return NO_ROWS;
+      const { rows, more } = read(toStored(from), toStored(to), limit);
+      return { rows: rows.map(({ key }) => ({ key: toShown(key), value: NO_VALUES })), more };
+    },
+    count(countStored, { from, to }, limit) {
+      if (!from.startsWith(shownAs)) return { count: 0, next: undefined };
+      const { count, next } = countStored(toStored(from), toStored(to), limit);
+      return { count, next: next && toShown(next) };
+    },
+  });
 }
 
 function withoutReserved(storage: RangeReader): RangeReader {
-  /** The parts of a range before and after the reserved keys that are not binary keys of database 0. */
-  const partsOf = (from: StorageKey, to: StorageKey): (readonly [StorageKey, StorageKey])[] => {
-    const start = from[0]! + AFTER_BINARY_KEYS;
-    const end = prefixEnd(from[0]! + RESERVED);
-    return [[from, to < start ? to : start] as const, [from > end ? from : end, to] as const].filter(([first, last]) => first < last);
-  };
-  const page = (read: RangeReader["range"], isReverse: boolean): RangeReader["range"] => {
-    return (from, to, limit) => {
-      const [first, second] = isReverse ? partsOf(from, to).reverse() : partsOf(from, to);
-      const head = first === undefined ? NO_ROWS : read(...first, limit);
-      if (head.more || second === undefined) return head;
-      const left = limit - head.rows.length;
-      const tail = read(...second, Math.max(1, left));
-      if (tail.rows.length === 0) return head;
-      return left === 0 ? { rows: head.rows, more: true } : { rows: [...head.rows, ...tail.rows], more: tail.more };
-    };
-  };
-  return {
-    get: (key) => storage.get(key),
-    range: page((...range) => storage.range(...range), false),
-    ...(storage.rangeBack && { rangeBack: page((...range) => storage.rangeBack!(...range), true) }),
-    ...(storage.count && {
-      count(from, to, limit) {
-        let count = 0;
-        for (const part of partsOf(from, to)) {
-          const counted = storage.count!(...part, limit);
-          count += counted.count;
-          if (counted.next !== undefined) return { count, next: counted.next };
-        }
-        return { count, next: undefined };
-      },
-    }),
-  };
+  return readerOf(storage, { get: (key) => storage.get(key), range: readAroundReserved, count: countAroundReserved });
+}
+
+/** The parts of a range before and after the reserved keys: none, one or two. Binary keys of database 0 belong to the first part. */
+function partsAroundReserved({ from, to }: KeyRange): KeyRange[] {
+  const letter = from[0]!;
+  const gapStart = letter + AFTER_BINARY_KEYS;
+  const gapEnd = prefixEnd(letter + RESERVED);
+  const before = { from, to: to < gapStart ? to : gapStart };
+  const after = { from: from > gapEnd ? from : gapEnd, to };
+  return [before, after].filter((part) => part.from < part.to);
+}
+
+function readAroundReserved(read: ReadRange, range: KeyRange, limit: number, isReverse: boolean): StoragePage {
+  const parts = partsAroundReserved(range);
+  const [first, second] = isReverse ? parts.reverse() : parts;
+  if (first === undefined) return NO_ROWS;
+  const head = read(first.from, first.to, limit);
+  if (head.more || second === undefined) return head;
+  // Even if the page is full, one row of the second part is read, to learn whether there are more.
+  const room = limit - head.rows.length;
+  const tail = read(second.from, second.to, Math.max(1, room));
+  if (tail.rows.length === 0) return head;
+  if (room === 0) return { rows: head.rows, more: true };
+  return { rows: [...head.rows, ...tail.rows], more: tail.more };
+}
+
+function countAroundReserved(countStored: CountRange, range: KeyRange, limit: number): StorageCount {
+  let total = 0;
+  for (const { from, to } of partsAroundReserved(range)) {
+    const { count, next } = countStored(from, to, limit);
+    total += count;
+    if (next !== undefined) return { count: total, next };
+  }
+  return { count: total, next: undefined };
+}
+
+/** The reader has `rangeBack` and `count` only if the storage has them. */
+function readerOf(storage: RangeReader, view: View): RangeReader {
+  const range = storage.range.bind(storage);
+  const rangeBack = storage.rangeBack?.bind(storage);
+  const count = storage.count?.bind(storage);
+  const reader: RangeReader = { get: view.get, range: (from, to, limit) => view.range(range, { from, to }, limit, false) };
+  if (rangeBack !== undefined) reader.rangeBack = (from, to, limit) => view.range(rangeBack, { from, to }, limit, true);
+  if (count !== undefined) reader.count = (from, to, limit) => view.count(count, { from, to }, limit);
+  return reader;
 }

@@ -1,4 +1,12 @@
-/** The expiry index: finds expired values in order of expiry. */
+/**
+ * The expiry index. Each value with a time to live has a row in it, sorted by the time at which this node removes the value:
+ *
+ *   written by      expires at   row at
+ *   this node       12:00        12:00
+ *   another node    12:00        13:00    (SWEEP_FOREIGN_AFTER_MS later)
+ *
+ * Every node takes the rows up to the current time from `DueSiblings`. A primary also looks an hour ahead, with `ForeignRows`.
+ */
 import { dotKey, dotOfKey, type Dot } from "../data/dot.ts";
 import type { Sibling } from "../data/entry.ts";
 import { dotAtEnd, EXPIRY, expiryAfter, expiryAt, keyOfRow, type EntryKey } from "../data/layout.ts";
@@ -14,8 +22,10 @@ export const SWEEP_FOREIGN_AFTER_MS = 3_600_000;
 /** Rows to read at once. Reading a page takes little longer than reading one row. */
 const PAGE_ROWS = 4_096;
 
+/** The key of a value's row in the index. */
 export function sweepAt(sibling: Sibling, ownName: string): StorageKey {
-  const delayMs = (sibling.touched?.by ?? sibling.writer) === ownName ? 0 : SWEEP_FOREIGN_AFTER_MS;
+  const expirySetBy = sibling.touched?.by ?? sibling.writer;
+  const delayMs = expirySetBy === ownName ? 0 : SWEEP_FOREIGN_AFTER_MS;
   return expiryAt(sibling.expiresAtMs + delayMs, dotKey(sibling.dot.incarnation, sibling.dot.counter));
 }
 
@@ -25,8 +35,10 @@ export function sweepAt(sibling: Sibling, ownName: string): StorageKey {
  */
 export class ForeignRows {
   readonly #reader: StorageReader;
-  /** Undefined unless this node is, or has been, a primary. */
-  #after: Map<string, StorageKey> | undefined;
+  /** Whether this node is, or has been, a primary. Other nodes visit no rows. */
+  #isActive = false;
+  /** The first unvisited key of each index, by the index's prefix. Collections have an index of their own. */
+  readonly #cursors = new Map<string, StorageKey>();
   #hasMore = false;
 
   constructor(reader: StorageReader) {
@@ -35,21 +47,24 @@ export class ForeignRows {
 
   /** Call this when the node takes the role, and when expired values may have arrived behind the cursor. */
   rewind(): void {
-    this.#after = new Map();
+    this.#isActive = true;
+    this.#cursors.clear();
   }
 
-  /** Visits the next rows of the index with this prefix. It stops before a row for which `visit` returns false. */
+  /** Visits the next rows of the index with this prefix. If `visit` returns false, it stops, and the next call starts at that row. */
   take(prefix: string, end: StorageKey, limit: number, visit: (row: StoragePage["rows"][number]) => boolean): void {
-    const after = this.#after;
-    const from = after?.get(prefix) ?? prefix;
-    if (after === undefined || limit <= 0 || from >= end) return;
+    if (!this.#isActive || limit <= 0) return;
+    const from = this.#cursors.get(prefix) ?? prefix;
+    if (from >= end) return;
     const { rows, more } = this.#reader.range(from, end, limit);
     this.#hasMore ||= more;
-    for (const row of rows.map(({ key, value }) => ({ key, value: Buffer.from(value) }))) {
+    // The values may be views of the storage engine's memory, and `visit` uses the storage.
+    const copies = rows.map(({ key, value }) => ({ key, value: Buffer.from(value) }));
+    for (const row of copies) {
       if (!visit(row)) return;
-      after.set(prefix, `${row.key}\0`);
+      this.#cursors.set(prefix, `${row.key}\0`);
     }
-    if (!more) after.set(prefix, end);
+    if (!more) this.#cursors.set(prefix, end);
   }
 
   /** Whether rows were left unvisited since the last call. */
@@ -62,6 +77,7 @@ export class ForeignRows {
 
 /** An expired value. It may already have been removed. */
 interface Due {
+  /** The key of its row in the index. */
   readonly at: StorageKey;
   readonly key: EntryKey;
   readonly dot: Dot;
@@ -78,16 +94,25 @@ export class DueSiblings {
   }
 
   /**
-   * Calls `remove` for the next expired values and deletes each from the index, even if the value was already gone. A row for which it
-   * returns false stays in the index and is read again later, as are the remaining rows if it throws.
+   * Calls `remove` for up to `limit` expired values. If it returns true, the value's row is deleted from the index. If it returns false or
+   * throws, the row stays and is read again later.
    */
   take(beforeMs: number, limit: number, remove: (due: Due) => boolean): void {
     const end = expiryAfter(beforeMs);
-    // The clock may have been set back since the rows were read.
-    if (this.#next.length < limit || this.#next[this.#next.length - 1]!.at >= end) {
-      const { rows } = this.#overlay.range(EXPIRY, end, Math.max(limit, PAGE_ROWS));
-      this.#next = rows.map(({ key, value }) => ({ at: key, key: keyOfRow(value), dot: dotOfKey(dotAtEnd(key)) }));
+    if (!this.#hasReadAhead(end, limit)) this.#readAhead(end, limit);
+    for (const due of this.#next.splice(0, limit)) {
+      const isRemoved = remove(due);
+      if (isRemoved) this.#overlay.set(due.at, undefined);
     }
-    for (const due of this.#next.splice(0, limit)) if (remove(due)) this.#overlay.set(due.at, undefined);
+  }
+
+  /** The last row is checked too, because the clock may have been set back since the rows were read. */
+  #hasReadAhead(end: StorageKey, limit: number): boolean {
+    return this.#next.length >= limit && this.#next.at(-1)!.at < end;
+  }
+
+  #readAhead(end: StorageKey, limit: number): void {
+    const { rows } = this.#overlay.range(EXPIRY, end, Math.max(limit, PAGE_ROWS));
+    this.#next = rows.map(({ key, value }) => ({ at: key, key: keyOfRow(value), dot: dotOfKey(dotAtEnd(key)) }));
   }
 }

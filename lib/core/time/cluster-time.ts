@@ -7,15 +7,15 @@
  *
  * Nodes that agree within a second converge by slewing, and cluster time slews towards the majority of system clocks. The rate is at most
  * 1%, which also bounds the error of a time to live. This file reads no clock itself; all readings are passed in.
+ *
+ * Every time is kept as a shift: what to add to the monotonic clock to get that time. A shift stays constant while time passes normally.
  */
 import { PeerTimes, SLEW_SHARE } from "./peer-times.ts";
 import type { BootReading, Now } from "../ports.ts";
+import { SystemClock, type ClockJump } from "./system-clock.ts";
 import { timeAtStart } from "./time-at-start.ts";
 import { agreeing, AGREE_MS, judgeTime, medianOf, TRUST, type Trust, type Vote } from "./time-votes.ts";
 import type { SavedTime, TimeReport } from "./time-report.ts";
-
-/** If the system clock moves by more than this against the monotonic clock, it was set or the machine was suspended. */
-const STEP_MS = 500;
 
 /** How long the time stays a guess after a boot. The system clock may still be corrected, and peers may still be starting. */
 export const GUESS_MS = 600_000;
@@ -26,6 +26,9 @@ const NEW_MS = 30_000;
 /** The saved time is rewritten when it is off by this much, or is this old. */
 const KEEP_ERROR_MS = 250;
 const KEEP_EVERY_MS = 600_000;
+
+/** Each tick closes at most one of this many parts of the distance to the target. */
+const SLEW_PARTS = 10;
 
 export interface ClusterTimeOptions {
   /** The machine's own clocks. */
@@ -38,52 +41,63 @@ export interface ClusterTimeOptions {
   readonly isEmpty: boolean;
 }
 
-export class ClusterTime {
-  readonly #readBoot: () => BootReading;
-  readonly #isEmpty: boolean;
-  /** Peers have sent values, whose expiry refers to the peers' time. */
-  #hasPeerValues = false;
-  readonly #startedMs: number;
-  readonly #peers = new PeerTimes();
-  #boot: BootReading;
-  /** Offsets from the monotonic clock: of cluster time, of the system clock, and of this node's initial guess. */
-  #shiftMs: number;
-  #clockShiftMs: number;
-  #guessShiftMs: number;
+/** What this node takes the time to be without its peers. The vote compares the nodes' guesses when none of them is sure. */
+interface Guess {
+  shiftMs: number;
   /** Lower bound: the time cannot be earlier than the last saved time. */
-  readonly #leastShiftMs: number;
-  /** Since when this time has run without a new guess, by the monotonic clock. */
-  #bornMs: number;
+  readonly leastShiftMs: number;
+}
+
+export class ClusterTime {
+  // The time itself.
+  #shiftMs: number;
   #trust: Trust;
   /** The uncertainty relative to the node that this time was adopted from. */
   #errorMs: number;
-  /** The cluster size. Infinite until the first tick, so that no majority forms before then. */
-  #known = Infinity;
+  /** Since when this time has run without a new guess, by the monotonic clock. */
+  #bornMs: number;
+
+  // Its sources.
+  readonly #clock: SystemClock;
+  readonly #readBoot: () => BootReading;
+  readonly #guess: Guess;
+  readonly #peers = new PeerTimes();
+
+  // The node's situation.
+  readonly #startedMs: number;
+  readonly #startedEmpty: boolean;
+  /** Peers have sent values, whose expiry refers to the peers' time. */
+  #hasPeerValues = false;
+  /** Infinite until the first tick, so that no majority forms before then. */
+  #clusterSize = Infinity;
+  #tickedMs: number;
+
+  // What callers have been told, or are yet to be told.
   #latestMs = 0;
   #steppedMs = 0;
-  #isInMajority = false;
-  #tickedMs: number;
+  #isClockInMajority = false;
   #saved: { readonly shiftMs: number; readonly atMs: number; readonly trust: Trust } | undefined;
 
-  constructor({ now, boot, saved, stampMs, isEmpty }: ClusterTimeOptions) {
-    this.#readBoot = boot;
-    this.#isEmpty = isEmpty;
-    this.#boot = boot();
-    this.#startedMs = this.#tickedMs = now.monotonicMs;
-    this.#clockShiftMs = now.wallMs - now.monotonicMs;
-    const start = timeAtStart(now.wallMs, this.#boot, saved, stampMs);
-    this.#shiftMs = this.#guessShiftMs = start.ms - now.monotonicMs;
-    this.#leastShiftMs = (saved?.told.ms ?? 0) - now.monotonicMs;
-    this.#bornMs = now.monotonicMs - start.ageMs;
+  constructor({ now, boot: readBoot, saved, stampMs, isEmpty }: ClusterTimeOptions) {
+    const boot = readBoot();
+    const start = timeAtStart(now.wallMs, boot, saved, stampMs);
+    this.#shiftMs = start.ms - now.monotonicMs;
     this.#trust = start.trust;
     this.#errorMs = start.errorMs;
+    this.#bornMs = now.monotonicMs - start.ageMs;
+    this.#clock = new SystemClock(now, boot, readBoot);
+    this.#readBoot = readBoot;
+    this.#guess = { shiftMs: this.#shiftMs, leastShiftMs: (saved?.told.ms ?? 0) - now.monotonicMs };
+    this.#startedMs = now.monotonicMs;
+    this.#startedEmpty = isEmpty;
+    this.#tickedMs = now.monotonicMs;
   }
 
   /** Converts a reading of the machine's clocks to cluster time. */
-  read({ wallMs, monotonicMs }: Now): Now {
-    const clockShiftMs = wallMs - monotonicMs;
-    if (Math.abs(clockShiftMs - this.#clockShiftMs) > STEP_MS) this.#onStep(clockShiftMs - this.#clockShiftMs, monotonicMs, wallMs);
-    this.#clockShiftMs = clockShiftMs;
+  read(now: Now): Now {
+    const { monotonicMs } = now;
+    const jump = this.#clock.onReading(now);
+    if (jump !== undefined) this.#onJump(jump, monotonicMs);
     const ms = Math.floor(monotonicMs + this.#shiftMs);
     // Stand still instead of running backwards, unless the previous time was clearly wrong.
     if (ms > this.#latestMs || this.#latestMs - ms > 2 * AGREE_MS) this.#latestMs = ms;
@@ -94,8 +108,8 @@ export class ClusterTime {
   report(monotonicMs: number): TimeReport {
     return {
       ms: monotonicMs + this.#shiftMs,
-      clockMs: monotonicMs + this.#clockShiftMs,
-      guessMs: monotonicMs + this.#guessShiftMs,
+      clockMs: monotonicMs + this.#clock.shiftMs,
+      guessMs: monotonicMs + this.#guess.shiftMs,
       errorMs: this.#errorMs,
       ageMs: monotonicMs - this.#bornMs,
       trust: this.#trust,
@@ -112,9 +126,9 @@ export class ClusterTime {
     this.#hasPeerValues = true;
   }
 
-  /** Call about once a second. `known`: the cluster size, including this node and nodes that are down. */
-  onTick(known: number, monotonicMs: number): void {
-    this.#known = known;
+  /** Call about once a second. `clusterSize` includes this node and nodes that are down. */
+  onTick(clusterSize: number, monotonicMs: number): void {
+    this.#clusterSize = clusterSize;
     this.#peers.forgetOld(monotonicMs);
     this.#vote(monotonicMs);
     this.#slew(monotonicMs);
@@ -123,7 +137,8 @@ export class ClusterTime {
 
   /** Whether expired values may be removed. A guessed time may hide a value but must not destroy it. */
   mayRemove(monotonicMs: number): boolean {
-    return (this.#isEmpty && !this.#hasPeerValues) || this.#trust !== TRUST.guessed || monotonicMs - this.#startedMs >= GUESS_MS;
+    const hasOnlyNewValues = this.#startedEmpty && !this.#hasPeerValues;
+    return hasOnlyNewValues || !this.isGuessed || monotonicMs - this.#startedMs >= GUESS_MS;
   }
 
   /** Whether the time is still based only on this machine's clock. */
@@ -133,12 +148,12 @@ export class ClusterTime {
 
   /** Whether this machine's clock agrees with most clocks. If so, any offset is an error of cluster time, which slewing corrects. */
   get isClockInMajority(): boolean {
-    return this.#isInMajority;
+    return this.#isClockInMajority;
   }
 
   /** How far this machine's clock is ahead of cluster time. */
   get clockAheadMs(): number {
-    return this.#clockShiftMs - this.#shiftMs;
+    return this.#clock.shiftMs - this.#shiftMs;
   }
 
   /** How far a peer's clock is ahead; undefined if the peer does not report its time. */
@@ -162,56 +177,67 @@ export class ClusterTime {
     return { told: this.report(monotonicMs), boot: this.#readBoot() };
   }
 
-  /** Handles a jump of the system clock against the monotonic clock. */
-  #onStep(byMs: number, monotonicMs: number, wallMs: number): void {
-    const boot = this.#readBoot();
-    const sleptMs = boot.uptimeMs - this.#boot.uptimeMs - (boot.countedMs - this.#boot.countedMs);
-    this.#boot = boot;
-    if (sleptMs > STEP_MS / 2) this.#pass(sleptMs);
-    if (Math.abs(byMs - Math.max(0, sleptMs)) <= STEP_MS) return;
-    if (this.#trust === TRUST.guessed && !this.#isEmpty && monotonicMs - this.#startedMs < GUESS_MS) {
-      // The node started before the system clock was corrected, as happens on machines without a clock battery.
-      const isOwn = this.#shiftMs === this.#guessShiftMs;
-      this.#guessShiftMs = Math.max(wallMs - monotonicMs, this.#leastShiftMs);
-      if (isOwn) this.#shiftMs = this.#guessShiftMs;
-    } else if (this.#trust === TRUST.sure && this.#known > 1) {
-      this.#trust = TRUST.shaken;
-    }
+  #onJump({ suspendedMs, wasSet }: ClockJump, monotonicMs: number): void {
+    if (suspendedMs > 0) this.#addUncounted(suspendedMs);
+    if (!wasSet) return;
+    const isJustStarted = monotonicMs - this.#startedMs < GUESS_MS;
+    if (this.isGuessed && !this.#startedEmpty && isJustStarted) this.#guessAgain();
+    else if (this.#trust === TRUST.sure && this.#clusterSize > 1) this.#trust = TRUST.shaken;
   }
 
   /** Accounts for time that the monotonic clock did not count. */
-  #pass(ms: number): void {
+  #addUncounted(ms: number): void {
     this.#shiftMs += ms;
-    this.#guessShiftMs += ms;
+    this.#guess.shiftMs += ms;
     this.#bornMs -= ms;
     this.#peers.pass(ms);
   }
 
+  /** The node started before the system clock was corrected, as happens on machines without a clock battery. */
+  #guessAgain(): void {
+    const guess = this.#guess;
+    const runsOnOwnGuess = this.#shiftMs === guess.shiftMs;
+    guess.shiftMs = Math.max(this.#clock.shiftMs, guess.leastShiftMs);
+    if (runsOnOwnGuess) this.#shiftMs = guess.shiftMs;
+  }
+
   #vote(monotonicMs: number): void {
-    const isAlone = this.#known === 1 && this.#peers.size === 0;
-    if (isAlone && monotonicMs - this.#startedMs >= (this.#isEmpty ? NEW_MS : GUESS_MS)) this.#trust = TRUST.sure;
-    if (this.#peers.size === 0) return;
-    const verdict = judgeTime(
-      this.#ownVote(monotonicMs),
-      this.#peers.votes(this.#shiftMs, monotonicMs),
-      Math.max(this.#known, 1 + this.#peers.size),
-    );
-    const wasSure = this.#trust !== TRUST.guessed;
-    this.#trust = verdict.trust;
-    this.#bornMs = Math.min(verdict.isOurs ? this.#bornMs : Infinity, monotonicMs - verdict.ageMs);
-    if (!verdict.isOurs || !wasSure) {
+    if (this.#peers.size > 0) this.#voteWithPeers(monotonicMs);
+    else if (this.#clusterSize === 1) this.#voteAlone(monotonicMs);
+  }
+
+  /** A single node has nobody to correct its guess, so it accepts the guess after a while. */
+  #voteAlone(monotonicMs: number): void {
+    const waitMs = this.#startedEmpty ? NEW_MS : GUESS_MS;
+    if (monotonicMs - this.#startedMs >= waitMs) this.#trust = TRUST.sure;
+  }
+
+  #voteWithPeers(monotonicMs: number): void {
+    const nodes = Math.max(this.#clusterSize, 1 + this.#peers.size);
+    const verdict = judgeTime(this.#ownVote(monotonicMs), this.#peers.votes(this.#shiftMs, monotonicMs), nodes);
+    // A trusted time that has won stays as it is: slewing corrects the rest.
+    if (!verdict.isOurs || this.isGuessed) {
       this.#shiftMs += verdict.aheadMs;
       this.#errorMs = verdict.errorMs;
     }
+    this.#trust = verdict.trust;
+    const winnerBornMs = monotonicMs - verdict.ageMs;
+    if (verdict.isOurs) {
+      this.#bornMs = Math.min(this.#bornMs, winnerBornMs);
+    } else {
+      this.#bornMs = winnerBornMs;
+      this.#steppedMs += verdict.aheadMs;
+    }
     this.#refine(monotonicMs);
     this.#peers.noteAgreement(this.#shiftMs);
-    if (!verdict.isOurs) this.#steppedMs += verdict.aheadMs;
   }
 
   /** Replaces a time received over a slow link by a more precise report. */
   #refine(monotonicMs: number): void {
     for (const { aheadMs, errorMs, trust } of this.#peers.votes(this.#shiftMs, monotonicMs)) {
-      if (trust !== this.#trust || errorMs > this.#errorMs / 2 || Math.abs(aheadMs) > errorMs + this.#errorMs) continue;
+      const isMorePrecise = errorMs <= this.#errorMs / 2;
+      const isSameTime = trust === this.#trust && Math.abs(aheadMs) <= errorMs + this.#errorMs;
+      if (!isMorePrecise || !isSameTime) continue;
       this.#shiftMs += aheadMs;
       this.#errorMs = errorMs;
       return;
@@ -219,22 +245,24 @@ export class ClusterTime {
   }
 
   #ownVote(monotonicMs: number): Vote {
-    const guessAheadMs = this.#guessShiftMs - this.#shiftMs;
+    const guessAheadMs = this.#guess.shiftMs - this.#shiftMs;
     return { aheadMs: 0, guessAheadMs, errorMs: this.#errorMs, ageMs: monotonicMs - this.#bornMs, trust: this.#trust, hasAgreed: false };
   }
 
   /** Slews towards the majority of system clocks. Without a majority, slews towards the peers whose time agrees with this node's. */
   #slew(monotonicMs: number): void {
-    if (this.#trust === TRUST.guessed) return;
+    if (this.isGuessed) return;
     const votes = this.#peers.votes(this.#shiftMs, monotonicMs);
-    const own = { aheadMs: this.clockAheadMs, errorMs: 0 };
-    const shared = agreeing([own, ...votes.map(({ clockAheadMs, errorMs }) => ({ aheadMs: clockAheadMs, errorMs }))]);
-    const isMajority = 2 * shared.length > this.#known;
-    this.#isInMajority = isMajority && shared.includes(own);
-    const near = votes.filter(({ aheadMs, trust }) => Math.abs(aheadMs) <= AGREE_MS && trust === TRUST.sure);
-    const towards = isMajority ? shared : [{ aheadMs: 0 }, ...near];
+    const ownClock = { aheadMs: this.clockAheadMs, errorMs: 0 };
+    const peerClocks = votes.map(({ clockAheadMs, errorMs }) => ({ aheadMs: clockAheadMs, errorMs }));
+    const agreeingClocks = agreeing([ownClock, ...peerClocks]);
+    const isMajority = 2 * agreeingClocks.length > this.#clusterSize;
+    this.#isClockInMajority = isMajority && agreeingClocks.includes(ownClock);
+
+    const ownTime = { aheadMs: 0 };
+    const nearTimes = votes.filter(({ aheadMs, trust }) => Math.abs(aheadMs) <= AGREE_MS && trust === TRUST.sure);
+    const targetAheadMs = medianOf(isMajority ? agreeingClocks : [ownTime, ...nearTimes]);
     const mostMs = SLEW_SHARE * Math.max(0, monotonicMs - this.#tickedMs);
-    const wantedMs = medianOf(towards) / 10;
-    this.#shiftMs += Math.max(-mostMs, Math.min(mostMs, wantedMs));
+    this.#shiftMs += Math.max(-mostMs, Math.min(mostMs, targetAheadMs / SLEW_PARTS));
   }
 }

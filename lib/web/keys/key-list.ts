@@ -3,9 +3,10 @@
  * sends one request at a time, to keep the load on the node low.
  */
 import { jsonOf, withQuery, type ApiClient, type ApiFailure } from "../request.ts";
+import { FolderCounts } from "./folder-counts.ts";
 import { inDatabase } from "./key-state.ts";
 import type { KeyType } from "./key-types.ts";
-import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row, type Span } from "./rows.ts";
+import { filled, firstRows, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row, type Span } from "./rows.ts";
 import { createThrottle } from "./throttle.ts";
 
 /** The usual folder separators in keys. */
@@ -19,9 +20,8 @@ const SEARCH_KEYS = 1_000;
 /** The characters that make a search a Redis pattern. */
 const GLOB = /[*?[\\]/;
 
-/** Under write load, every poll triggers a refresh. Folders this large take milliseconds to count, so recount them less often. */
-const MANY_KEYS = 100_000;
-const COUNT_MS = 30_000;
+/** A refresh reads this many keys more than it shows, because keys may have been added among the visible ones. */
+const SPARE_KEYS = 20;
 
 export interface KeyListOptions {
   readonly db: number;
@@ -32,176 +32,193 @@ export interface KeyListOptions {
   readonly onlySeveral: boolean;
 }
 
-export interface KeyList {
-  readonly rows: readonly Row[];
-  readonly error: ApiFailure | undefined;
-  /** Why the agreed keys are left out, if they are. */
-  readonly unavailable: string | undefined;
-  /** The number of keys in a folder, or undefined until it has been fetched. */
-  countOf(folder: string): number | undefined;
-  /** The row to show at this index. A closed folder with only one key is shown as that key. */
-  shownAt(at: number): Row | undefined;
-  toggle(at: number): void;
-  /** Sets the range of visible rows, and loads what is missing in it. */
-  see(from: number, to: number): void;
-  /** Call this when the node's data has changed. */
-  refresh(): void;
-  /** Call this at every poll. The node's hash misses a new TTL, and a change that was undone between two polls. */
-  recheck(): void;
-  close(): void;
+/** The options in the node's terms. */
+interface Query {
+  readonly path: string;
+  /** The start that all listed keys share. */
+  readonly prefix: string;
+  /** The node filters by a pattern or a type. It does not filter folders, so such a list is flat. */
+  readonly isFiltered: boolean;
 }
 
-/** `onChange` is called when the list needs to be rendered again. */
-export function createKeyList(client: ApiClient, { db, search, type, onlySeveral }: KeyListOptions, onChange: () => void): KeyList {
-  const match = onlySeveral || search === "" ? undefined : GLOB.test(search) ? search : `*${search}*`;
-  const prefix = match?.slice(0, match.search(GLOB)) ?? "";
-  // The node does not filter folders, so a filtered list is flat.
-  const isFiltered = !onlySeveral && (match !== undefined || type !== undefined);
-  let unavailable: string | undefined;
-  let rows = startRows(prefix);
-  let error: ApiFailure | undefined;
-  let visibleFrom = 0;
-  let visibleTo = 1;
-  let isStale = false;
-  let isClosed = false;
-  let working: Promise<void> | undefined;
-  const counts = new Map<string, number | undefined>();
-  const onlyKeys = new Map<string, Row | undefined>();
-  const uncounted = new Set<string>();
-  let recounting: ReturnType<typeof setTimeout> | undefined;
+/** Where a page starts. Without either field, at the first key of its folder. */
+type Position = Pick<Partial<MoreRow>, "start" | "cursor">;
 
-  const listPath = onlySeveral
-    ? "v1/conflicts?db=all&types"
-    : withQuery(inDatabase("v1/kv?partial&types", db), isFiltered ? { match, type } : { separators: SEPARATORS });
+type Task = () => Promise<void>;
+
+export class KeyList {
+  rows: readonly Row[];
+  error: ApiFailure | undefined;
+  /** Why the agreed keys are left out, if they are. */
+  unavailable: string | undefined;
+
+  readonly #client: ApiClient;
+  readonly #options: KeyListOptions;
+  readonly #query: Query;
+  readonly #onChange: () => void;
+  readonly #folders: FolderCounts;
+  /** A filtered list may read every key, so its refreshes are spaced out. */
+  readonly #throttledUpdate = createThrottle(() => this.#update());
+  #visible = { from: 0, to: 1 };
+  /** The visible rows must be read again. */
+  #isStale = false;
+  #isClosed = false;
+  #working: Promise<void> | undefined;
+
+  /** `onChange` is called when the list needs to be rendered again. */
+  constructor(client: ApiClient, options: KeyListOptions, onChange: () => void) {
+    this.#client = client;
+    this.#options = options;
+    this.#query = queryOf(options);
+    this.#onChange = onChange;
+    this.#folders = new FolderCounts(client, options.db);
+    this.rows = startRows(this.#query.prefix);
+  }
+
+  /** The number of keys in a folder, or undefined until it has been fetched. */
+  countOf(folder: string): number | undefined {
+    return this.#folders.countOf(folder);
+  }
+
+  /** The row to show at this index. A closed folder with only one key is shown as that key. */
+  shownAt(at: number): Row | undefined {
+    const row = this.rows[at];
+    if (row?.kind !== "folder" || row.isOpen) return row;
+    const only = this.#folders.onlyKeyOf(row.name);
+    return only === undefined ? row : { ...only, parent: row.parent, depth: row.depth };
+  }
+
+  toggle(at: number): void {
+    this.rows = toggled(this.rows, at);
+    this.#onChange();
+  }
+
+  /** Sets the range of visible rows, and loads what is missing in it. */
+  see(from: number, to: number): void {
+    this.#visible = { from, to };
+    void this.#work();
+  }
+
+  /** Call this when the node's data has changed. */
+  refresh(): void {
+    this.#folders.expireAll(() => {
+      void this.#work();
+    });
+    if (this.#query.isFiltered) this.#throttledUpdate.request();
+    else void this.#update();
+  }
+
+  /** Call this at every poll. The node's hash misses a new TTL, and a change that was undone between two polls. */
+  recheck(): void {
+    this.#folders.expireConflicts();
+    const mayReadEveryKey = this.#options.search !== "" || this.#query.isFiltered;
+    // A list of conflicts goes back to its first page when it is read again.
+    const wouldLosePages = this.#options.onlySeveral && this.rows.length > PAGE_KEYS;
+    const isCheap = !mayReadEveryKey && !wouldLosePages;
+    if (isCheap || this.error !== undefined) void this.#update();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#throttledUpdate.close();
+    this.#folders.close();
+  }
+
+  #update(): Promise<void> {
+    this.error = undefined;
+    this.#isStale = true;
+    return this.#work();
+  }
+
+  /** Starts the loop of tasks unless it is running. Resolves when no task is left. */
+  #work(): Promise<void> {
+    this.#working ??= this.#runTasks().finally(() => {
+      this.#working = undefined;
+    });
+    return this.#working;
+  }
+
+  async #runTasks(): Promise<void> {
+    while (!this.#isClosed) {
+      const task = this.#nextTask();
+      if (task === undefined) return;
+      await task();
+      if (!this.#isClosed) this.#onChange();
+    }
+  }
+
+  /** Missing rows come first, then stale rows, then the counts of folders. */
+  #nextTask(): Task | undefined {
+    const visibleRows = this.rows.slice(this.#visible.from, this.#visible.to);
+    const more = visibleRows.find((row) => row.kind === "more");
+    if (more !== undefined && this.error === undefined) return () => this.#loadMore(more);
+    if (this.#isStale) return () => this.#reloadVisible();
+    const folder = visibleRows.find(({ kind, name }) => kind === "folder" && this.#folders.needsLoading(name));
+    if (folder !== undefined) return () => this.#folders.load(folder.name);
+    return undefined;
+  }
+
+  async #loadMore(more: MoreRow): Promise<void> {
+    const page = await this.#readPage(more.parent, PAGE_KEYS, more);
+    if (page !== undefined) this.rows = filled(this.rows, more, page, Date.now());
+  }
+
+  async #reloadVisible(): Promise<void> {
+    this.#isStale = false;
+    if (this.#options.onlySeveral || this.rows.length <= 1) {
+      const { prefix } = this.#query;
+      const page = await this.#readPage(prefix, PAGE_KEYS, {});
+      if (page !== undefined) this.rows = firstRows(prefix, page, Date.now());
+      return;
+    }
+    for (const span of spansIn(this.rows, this.#visible.from, this.#visible.to)) {
+      const page = await this.#readSpan(span);
+      if (page !== undefined) this.rows = refreshed(this.rows, span, page, Date.now());
+    }
+  }
+
   /** Returns undefined after an error. */
-  const read = async (parent: string, limit: number, { start, cursor }: Pick<Partial<MoreRow>, "start" | "cursor"> = {}) => {
-    const path = withQuery(listPath, { prefix: parent, start, cursor, limit: isFiltered ? SEARCH_KEYS : Math.min(limit, SEARCH_KEYS) });
-    const reply = await client.send({ method: "GET", path });
+  async #readSpan({ parent, first, length }: Span): Promise<Page | undefined> {
+    // New keys may precede the first row of a level.
+    const startsLevel = this.rows.find((row) => row.parent === parent)?.name === first;
+    let page = await this.#readPage(parent, length + SPARE_KEYS, { start: startsLevel ? undefined : first });
+    if (!this.#query.isFiltered) return page;
+    // A filtered page may have few matches, so it can take several to cover the span.
+    while (!this.#isClosed && page?.cursor !== undefined && page.entries.length <= length) {
+      const next = await this.#readPage(parent, length, page);
+      if (next === undefined) return undefined;
+      page = { ...next, entries: [...page.entries, ...next.entries] };
+    }
+    return page;
+  }
+
+  /** On a failure, sets `error` and returns undefined. */
+  async #readPage(parent: string, wanted: number, { start, cursor }: Position): Promise<Page | undefined> {
+    const limit = this.#query.isFiltered ? SEARCH_KEYS : Math.min(wanted, SEARCH_KEYS);
+    const path = withQuery(this.#query.path, { prefix: parent, start, cursor, limit });
+    const reply = await this.#client.send({ method: "GET", path });
     if (!reply.ok) {
-      error = reply;
+      this.error = reply;
       return undefined;
     }
     const body = jsonOf(reply) as Page & { readonly conflicts?: Page["entries"] };
-    unavailable = body.unavailable;
-    return { ...body, entries: body.conflicts?.filter(({ key }) => key.includes(search)) ?? body.entries, start };
-  };
-
-  const readMore = async (more: MoreRow): Promise<void> => {
-    const page = await read(more.parent, PAGE_KEYS, more);
-    if (page !== undefined) rows = filled(rows, more, page, Date.now());
-  };
-  const readSpan = async ({ parent, first, length }: Span): Promise<Page | undefined> => {
-    // New keys may precede the first row of a level.
-    const start = rows.find((row) => row.parent === parent)?.name === first ? undefined : first;
-    let page = await read(parent, length + 20, { start });
-    while (isFiltered && !isClosed && page?.cursor !== undefined && page.entries.length <= length) {
-      const next = await read(parent, length, page);
-      page = next && { ...next, entries: [...page.entries, ...next.entries] };
-    }
-    return page;
-  };
-  const readAgain = async (): Promise<void> => {
-    if (onlySeveral || rows.length <= 1) {
-      const page = await read(prefix, PAGE_KEYS);
-      if (page !== undefined) rows = restart(prefix, page);
-      return;
-    }
-    for (const span of spansIn(rows, visibleFrom, visibleTo)) {
-      const page = await readSpan(span);
-      if (page !== undefined) rows = refreshed(rows, span, page, Date.now());
-    }
-  };
-  const countNext = async (folder: string): Promise<void> => {
-    uncounted.delete(folder);
-    const reply = await client.send({ method: "GET", path: withQuery(inDatabase("v1/count?partial", db), { prefix: folder }) });
-    // A failure is recorded too, or the request would be repeated at once.
-    counts.set(folder, reply.ok ? (jsonOf(reply) as { readonly count: number }).count : undefined);
-    onlyKeys.set(folder, counts.get(folder) === 1 ? await readFirstKey(client, db, folder) : undefined);
-  };
-  const nextWork = (): (() => Promise<void>) | undefined => {
-    const visibleRows = rows.slice(visibleFrom, visibleTo);
-    const more = visibleRows.find((row) => row.kind === "more");
-    if (more !== undefined && error === undefined) return () => readMore(more);
-    if (isStale)
-      return () => {
-        isStale = false;
-        return readAgain();
-      };
-    const folder = visibleRows.find(({ kind, name }) => kind === "folder" && (uncounted.has(name) || !counts.has(name)));
-    return folder === undefined ? undefined : () => countNext(folder.name);
-  };
-  const workOff = async (): Promise<void> => {
-    for (let next = nextWork(); next !== undefined && !isClosed; next = nextWork()) {
-      await next();
-      if (!isClosed) onChange();
-    }
-  };
-  const work = (): Promise<void> => (working ??= workOff().finally(() => (working = undefined)));
-
-  const update = (): Promise<void> => {
-    error = undefined;
-    isStale = true;
-    return work();
-  };
-  // A search may read every key.
-  const searching = createThrottle(update);
-  const countAgain = (): void => {
-    recounting = undefined;
-    for (const folder of counts.keys()) uncounted.add(folder);
-    void work();
-  };
-
-  return {
-    get rows() {
-      return rows;
-    },
-    get error() {
-      return error;
-    },
-    get unavailable() {
-      return unavailable;
-    },
-    countOf: (folder) => counts.get(folder),
-    shownAt(at) {
-      const row = rows[at];
-      const only = row?.kind === "folder" && !row.isOpen ? onlyKeys.get(row.name) : undefined;
-      return only === undefined ? row : { ...only, parent: row!.parent, depth: row!.depth };
-    },
-    toggle(at) {
-      rows = toggled(rows, at);
-      onChange();
-    },
-    see(from, to) {
-      visibleFrom = from;
-      visibleTo = to;
-      void work();
-    },
-    refresh() {
-      const isLarge = [...counts.values()].some((count = 0) => count > MANY_KEYS);
-      recounting ??= setTimeout(countAgain, isLarge ? COUNT_MS : 0);
-      if (isFiltered) searching.request();
-      else void update();
-    },
-    recheck() {
-      for (const [folder, only] of onlyKeys) if (only?.kind === "key" && only.siblings > 1) uncounted.add(folder);
-      // A search may read every key, and a list of conflicts would go back to its first page.
-      const isCheap = search === "" && !isFiltered && (!onlySeveral || rows.length <= PAGE_KEYS);
-      if (isCheap || error !== undefined) void update();
-    },
-    close() {
-      isClosed = true;
-      searching.close();
-      clearTimeout(recounting);
-    },
-  };
+    this.unavailable = body.unavailable;
+    // The node cannot search among conflicts.
+    const conflicts = body.conflicts?.filter(({ key }) => key.includes(this.#options.search));
+    return { ...body, entries: conflicts ?? body.entries, start };
+  }
 }
 
-async function readFirstKey(client: ApiClient, db: number, prefix: string): Promise<Row | undefined> {
-  const reply = await client.send({ method: "GET", path: withQuery(inDatabase("v1/kv?partial&types", db), { prefix, limit: 1 }) });
-  return reply.ok ? restart(prefix, jsonOf(reply) as Page).find(({ kind }) => kind === "key") : undefined;
+function queryOf({ db, search, type, onlySeveral }: KeyListOptions): Query {
+  if (onlySeveral) return { path: "v1/conflicts?db=all&types", prefix: "", isFiltered: false };
+  const route = inDatabase("v1/kv?partial&types", db);
+  if (search === "" && type === undefined) return { path: withQuery(route, { separators: SEPARATORS }), prefix: "", isFiltered: false };
+  const match = patternOf(search);
+  const prefix = match?.slice(0, match.search(GLOB)) ?? "";
+  return { path: withQuery(route, { match, type }), prefix, isFiltered: true };
 }
 
-function restart(prefix: string, page: Page): Row[] {
-  const rows = startRows(prefix);
-  return filled(rows, rows[0] as MoreRow, page, Date.now());
+function patternOf(search: string): string | undefined {
+  if (search === "") return undefined;
+  return GLOB.test(search) ? search : `*${search}*`;
 }

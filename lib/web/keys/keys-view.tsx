@@ -5,7 +5,7 @@ import { hrefOf, useSettled, type Place } from "../hooks.tsx";
 import { ErrorMessage } from "../components.tsx";
 import { countsText, DatabaseSelect, useKeyCounts } from "./databases.tsx";
 import { KeyCard } from "./key-card.tsx";
-import { createKeyList, type KeyList, type KeyListOptions } from "./key-list.ts";
+import { KeyList, type KeyListOptions } from "./key-list.ts";
 import { KEY_TYPES, type KeyType } from "./key-types.ts";
 import { NewKey } from "./new-key.tsx";
 import { KeyTree } from "./key-tree.tsx";
@@ -99,7 +99,7 @@ function useKeyList(client: ApiClient, options: KeyListOptions, hash: string): K
   const [list, setList] = useState<KeyList>();
   const [, setChanges] = useState(0);
   useEffect(() => {
-    const created = createKeyList(client, options, () => setChanges((changes) => changes + 1));
+    const created = new KeyList(client, options, () => setChanges((changes) => changes + 1));
     setList(created);
     return () => created.close();
   }, [client, JSON.stringify(options)]);

@@ -96,6 +96,12 @@ export function spansIn(rows: readonly Row[], from: number, to: number): Span[] 
   return [...spans.values()];
 }
 
+/** The rows of a list that has only its first page. */
+export function firstRows(prefix: string, page: Page, nowMs: number): Row[] {
+  const rows = startRows(prefix);
+  return filled(rows, rows[0] as MoreRow, page, nowMs);
+}
+
 /** Replaces a span with a fresh page that starts at the span's first row. Open folders stay open and keep their loaded rows. */
 export function refreshed(rows: readonly Row[], span: Span, page: Page, nowMs: number): Row[] {
   const isOfLevel = (row: Row): boolean => row.parent === span.parent && row.depth === span.depth;

@@ -26,6 +26,9 @@ import type { OperationDeps } from "../operation.ts";
 /** Each attempt fails only because another write of the key has succeeded. */
 const ATTEMPTS_MAX = 32;
 
+/** JSON's whitespace is this byte and some below it. */
+const SPACE = 0x20;
+
 const SHAPES = {
   counter: "a number of at most 2^53 - 1, such as 5",
   hash: 'an object, such as {"name":"Ada"}',
@@ -35,36 +38,65 @@ const SHAPES = {
   stream: 'an array of records, such as [{"id":"1-0","fields":["user","ada"]}]',
 } as const;
 
+/** `key-changed`: another write came between the read and the write, and nothing was written. */
+type Attempt =
+  | { readonly kind: "written"; readonly receipt: KvReceipt }
+  | { readonly kind: "refused"; readonly error: Error }
+  | { readonly kind: "key-changed" };
+
 /** Rejects with HttpError or ConcordError. */
-export async function putTyped(
-  { keyspace, commands }: OperationDeps,
-  given: Put,
-  type: KeyType,
-  options: WriteOptions,
-): Promise<KvReceipt> {
-  const { key, condition } = given;
-  const policy = commands.values.policyOf(key);
+export async function putTyped(deps: OperationDeps, given: Put, type: KeyType, options: WriteOptions): Promise<KvReceipt> {
+  const policy = deps.commands.values.policyOf(given.key);
   const put = type === "string" ? checkString(given, policy) : checkShape(given, type);
-  if (type !== "string" && type !== "counter" && !canBeWhole(type) && isLinearizable(keyspace.sources.of(key)))
-    throw new HttpError(400, `an agreed key cannot hold a ${TYPE_NAMES[type]}; use a key outside the agreed prefixes`, { field: "type" });
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const current = (await keyspace.reader([key], { omitsMembers: true })).get(key);
-    const tag = current?.tag;
-    const unchanged: Condition = tag === undefined ? { kind: "absent" } : { kind: "matching", tags: [tag] };
-    const refusal = refusalOf(put, type, current && commands.values.typeOf(key, current));
-    const guarded: Put = { ...put, condition: condition === undefined ? unchanged : { kind: "all", conditions: [condition, unchanged] } };
-    try {
-      if (refusal === undefined) return await write(keyspace, guarded, type, current, options);
-      // An earlier request of a pipeline may have deleted the key, which a read shows only once that is durable.
-      await keyspace.write([{ kind: "check", key, condition: unchanged }], { client: options.client });
-      throw refusal;
-    } catch (error) {
-      if (!isConditionFailed(error)) throw error;
-      if (refusal === undefined && condition !== undefined && !isMetBy(condition, tag === undefined ? undefined : () => tag))
-        throw new ConcordError("condition-failed", unmetText(condition), { operation: 0 });
-    }
+  checkKeyCanHold(deps.keyspace, put.key, type);
+  for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
+    const attempt = await attemptPut(deps, put, type, options);
+    if (attempt.kind === "written") return attempt.receipt;
+    if (attempt.kind === "refused") throw attempt.error;
   }
   throw new ConcordError("overloaded", "other clients keep changing the key, so its type could not be checked; nothing was written");
+}
+
+async function attemptPut({ keyspace, commands }: OperationDeps, put: Put, type: KeyType, options: WriteOptions): Promise<Attempt> {
+  const { key, condition } = put;
+  const current = (await keyspace.reader([key], { omitsMembers: true })).get(key);
+  const tag = current?.tag;
+  const unchanged: Condition = tag === undefined ? { kind: "absent" } : { kind: "matching", tags: [tag] };
+
+  const refusal = refusalOf(put, type, current && commands.values.typeOf(key, current));
+  if (refusal !== undefined) {
+    // An earlier request of a pipeline may have deleted the key, which a read shows only once that is durable.
+    const isUnchanged = await isMet(keyspace, key, unchanged, options);
+    return isUnchanged ? { kind: "refused", error: refusal } : { kind: "key-changed" };
+  }
+
+  const guard: Condition = condition === undefined ? unchanged : { kind: "all", conditions: [condition, unchanged] };
+  try {
+    return { kind: "written", receipt: await write(keyspace, { ...put, condition: guard }, type, current, options) };
+  } catch (error) {
+    if (!isConditionFailed(error)) throw error;
+    // If the version that was read meets the client's condition, it was `unchanged` that failed.
+    if (condition === undefined || isMetBy(condition, tag === undefined ? undefined : () => tag)) return { kind: "key-changed" };
+    return { kind: "refused", error: new ConcordError("condition-failed", unmetText(condition), { operation: 0 }) };
+  }
+}
+
+/** Checks the condition in order with the client's other writes. */
+async function isMet(keyspace: Keyspace, key: string, condition: Condition, { client }: WriteOptions): Promise<boolean> {
+  try {
+    await keyspace.write([{ kind: "check", key, condition }], { client });
+    return true;
+  } catch (error) {
+    if (isConditionFailed(error)) return false;
+    throw error;
+  }
+}
+
+/** An agreed key is stored as one value, which rules out the types that need a row for each member. */
+function checkKeyCanHold(keyspace: Keyspace, key: string, type: KeyType): void {
+  if (type === "string" || type === "counter" || canBeWhole(type)) return;
+  if (!isLinearizable(keyspace.sources.of(key))) return;
+  throw new HttpError(400, `an agreed key cannot hold a ${TYPE_NAMES[type]}; use a key outside the agreed prefixes`, { field: "type" });
 }
 
 /** An older holder stores a counter as a plain number, which adding 0 converts. If another write comes first, the number is gone anyway. */
@@ -83,29 +115,30 @@ function isConditionFailed(error: unknown): boolean {
 }
 
 function refusalOf({ token }: Put, wanted: KeyType, found: KeyType | undefined): HttpError | undefined {
-  if (found !== undefined) return found === wanted ? undefined : new HttpError(409, wrongTypeText(found, wanted), { field: "type" });
+  if (found === wanted) return undefined;
+  if (found !== undefined) return new HttpError(409, wrongTypeText(found, wanted), { field: "type" });
   if (token === undefined || wanted === "string" || wanted === "counter") return undefined;
   // With a token the body is an edit of what was read, and must not bring removed members back.
   return new HttpError(412, "the key has been deleted since it was read", { field: "token", hint: "To create it anew, omit the token." });
 }
 
 function write(keyspace: Keyspace, put: Put, type: KeyType, current: KvValue | undefined, options: WriteOptions): Promise<KvReceipt> {
-  return type === "counter" ? writeCounter(keyspace, put, options) : keyspace.write(operationsOf(put, type, current), options);
+  if (type === "counter") return writeCounter(keyspace, put, options);
+  return keyspace.write(operationsOf(put, type, current), options);
 }
 
 /** One operation, because `checkShape` has limited the members to those of an atomic write. */
 function operationsOf(put: Put, type: Exclude<KeyType, "counter">, current: KvValue | undefined): readonly KeyOperation[] {
-  const { key, value, ttlMs, condition } = put;
-  const wanted = { value, contentType: "", ttlMs };
   if (type === "string") return [put];
   if (canBeWhole(type)) return [{ ...put, parts: type === "hash" ? "fields" : "union" }];
-  return current === undefined ? replaceCollection(key, type, wanted, condition) : [put];
+  if (current !== undefined) return [put];
+  return replaceCollection(put.key, type, { value: put.value, contentType: "", ttlMs: put.ttlMs }, put.condition);
 }
 
 /** A merge policy can turn a value into another type. */
 function checkString(put: Put, policy: PolicyName): Put {
   const { value, contentType = "" } = put;
-  const start = value.findIndex((byte) => byte > 0x20);
+  const start = value.findIndex((byte) => byte > SPACE);
   const type = policy === "counter" ? policy : wholeTypeOf({ contentType, value: value.subarray(start), rule: "latest" }, policy);
   if (type === undefined) return put;
   throw new HttpError(400, `the key has the merge policy ${policy}, which makes this value a ${type}`, { field: "type" });
@@ -116,7 +149,6 @@ function checkShape(put: Put, type: Exclude<KeyType, "string">): Put {
   const checked = validateJson(textOf(put.value));
   const details = { field: "body", hint: `Send ${SHAPES[type]}.` };
   if (!checked.ok) throw new HttpError(400, `the value is not JSON: ${checked.problem}`, details);
-  const minified = { ...put, value: Buffer.from(checked.text, "utf8") };
   if (type === "counter") {
     const number = decimalOf(checked.text);
     if (number !== undefined && isCountable(number)) return { ...put, value: Buffer.from(textOfDecimal(number)) };
@@ -126,5 +158,5 @@ function checkShape(put: Put, type: Exclude<KeyType, "string">): Put {
   if (members === undefined) throw new HttpError(400, `a ${TYPE_NAMES[type]} is ${SHAPES[type]}`, details);
   if (members.length === 0) throw new HttpError(400, `a ${TYPE_NAMES[type]} cannot be empty; delete the key instead`, details);
   checkChangeCount(members.length);
-  return minified;
+  return { ...put, value: Buffer.from(checked.text, "utf8") };
 }
