@@ -16,6 +16,18 @@ const OPTIONS = {
   logLevel: "warning",
 };
 
+/**
+ * esbuild makes a chunk for each set of entries that share code, and has no option to group chunks. If every mode of a node
+ * (lib/server/modes.ts) appears to need serve.ts, which is loaded before it anyway, a node starts from a third fewer files.
+ */
+const FEWER_CHUNKS = {
+  name: "fewer-chunks",
+  setup(plugin) {
+    const load = ({ path }) => ({ contents: `${readFileSync(path, "utf8")}import "../serve.ts";`, loader: "ts" });
+    plugin.onLoad({ filter: /lib.server.\w+.mode\.ts$/ }, load);
+  },
+};
+
 const AVA = resolve("test/support/ava.ts");
 
 /** The modules that tests start or import in another process (`moduleUrl` in test/support/launch.ts). */
@@ -57,8 +69,9 @@ export async function bundleCommand() {
   const engine = "./node_modules/lua-redis-wasm";
   const options = { ...OPTIONS, outdir: "dist/cmd", minifyWhitespace: true, write: false };
   const alias = { "lua-redis-wasm": `${engine}/dist/index.node.mjs` };
+  const entryPoints = { main: "cmd/bin.ts", "wire-cutter": "cmd/commands/up/wire-cutter.ts" };
   const results = await Promise.all([
-    build({ ...options, entryPoints: { main: "cmd/bin.ts", "wire-cutter": "cmd/commands/up/wire-cutter.ts" } }),
+    build({ ...options, entryPoints, plugins: [FEWER_CHUNKS] }),
     build({ ...options, entryPoints: ["lib/api/commands/scripting/worker.ts"], alias, splitting: false }),
   ]);
   for (const { path, contents } of results.flatMap(({ outputFiles }) => outputFiles)) save(path, contents);
@@ -114,7 +127,7 @@ export async function bundleTests(groups) {
   const entryPoints = paths.map((path, at) => ({ in: String(at), out: path.slice("dist/".length, -".js".length) }));
   await Promise.all([
     build({ ...options, entryPoints, plugins: [{ name: "groups", setup }] }),
-    build({ ...options, entryPoints: TEST_SCRIPTS, outbase: ".", outdir: "dist/scripts" }),
+    build({ ...options, entryPoints: TEST_SCRIPTS, outbase: ".", outdir: "dist/scripts", plugins: [FEWER_CHUNKS] }),
   ]);
   return paths;
 }

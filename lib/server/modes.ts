@@ -2,8 +2,7 @@
  * Loads the code of the modes that are on. Other files of a node import only types from these modules, so that a mode that is off costs
  * neither start time nor memory.
  *
- * Each mode has one entry, mode.ts, which also imports serve.ts. The bundler makes a chunk for each set of entries that share code, so that
- * import keeps the node's own code in few chunks. Loading many small ones costs more than the modes do.
+ * Each mode has one entry, mode.ts. The build finds the entries by that name (.ci/bundle.mjs).
  */
 import type { NodeData } from "./open-data.ts";
 import { primarySettingsOf, type NodeOptions } from "./options.ts";

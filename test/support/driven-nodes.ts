@@ -8,9 +8,9 @@ import { createKv, type NodeKv } from "../../lib/cluster/kv/kv.ts";
 import { Node, type NodeDeps } from "../../lib/cluster/node/node.ts";
 import { Replica, type ReplicaOptions } from "../../lib/cluster/replica/replica.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory/memory.ts";
-import { createMemoryNetwork, type MemoryNetwork } from "../../lib/net/transport/memory.ts";
 import { at, createClock, createRandom, type ManualClock } from "./deterministic.ts";
 import { openTestStore, type TestStore } from "./stores.ts";
+import { createMemoryNetwork, type MemoryNetwork } from "./memory-network.ts";
 
 export interface HeldStorage extends Storage {
   /** All submitted batches, in order. */

@@ -11,11 +11,12 @@ import { dotsOf } from "../../lib/core/data/entry.ts";
 import { decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message, Push, RepairAnswer, RepairRequest } from "../../lib/core/wire/message.ts";
 import type { Store } from "../../lib/core/store/store.ts";
-import { EntriesAnswer, answerRequest } from "../../lib/cluster/repair/answer.ts";
+import { EntriesAnswer } from "../../lib/cluster/repair/answer.ts";
 import { Pull, type PullOptions, type PullResult } from "../../lib/cluster/repair/pull.ts";
 import { PushLog } from "../../lib/cluster/push/push.ts";
 import { START_MS } from "./deterministic.ts";
 import { inconsistencies, json, liveDots, openTestStore, stateOf, type TestStore } from "./stores.ts";
+import { answerRequest } from "./repair-answer.ts";
 
 export const PULL_OPTIONS: PullOptions = {
   answerBytesMax: 256 * 1024,

@@ -39,15 +39,6 @@ export interface AnswerOptions extends StrategyOptions {
   readonly stepRangesMax: number;
 }
 
-/** Builds a whole response synchronously. It can include a sketch only if `sketches` is given. */
-export function answerRequest(store: Store, request: RepairRequest, sketches?: Sketches, options?: AnswerOptions): RepairAnswer {
-  const builder = new EntriesAnswer(store, request, sketches, options);
-  for (;;) {
-    const answer = builder.step();
-    if (answer !== undefined) return answer;
-  }
-}
-
 /**
  * Builds a response in several steps, so that clients are served in between. Clients may write meanwhile, and an entry that was read early
  * does not reflect those writes. The response therefore carries the context from the first step, and is not marked as the last page if the

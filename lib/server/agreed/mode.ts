@@ -1,5 +1,4 @@
 /** All that a node needs only with `--agree` (../modes.ts). */
-import "../serve.ts";
 
 export { createAgreement, planAgreement } from "./agreement.ts";
 export { withEtcd } from "./etcd-keys.ts";

@@ -1,5 +1,4 @@
 /** All that a node needs only with `--mqtt` (../modes.ts). */
-import "../serve.ts";
 
 export { openBrokerAccess } from "../../net/mqtt/link.ts";
 export { linkToBroker } from "./broker.ts";

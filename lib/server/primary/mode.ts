@@ -1,5 +1,4 @@
 /** All that a node needs only with a primary (../modes.ts). */
-import "../serve.ts";
 
 export { primaryPartOf } from "./part.ts";
 export { createSentinel } from "./sentinel.ts";

@@ -8,7 +8,6 @@ import { RingRouter } from "../forwarding/router.ts";
 import type { LinkLimits } from "../links/http-links.ts";
 import type { NodeData } from "../open-data.ts";
 import { primarySettingsOf, type NodeOptions, type ServeOptions } from "../options.ts";
-import "../serve.ts";
 
 export { ringShareOf } from "../../cluster/maintenance/ring-share.ts";
 export { discardConversion } from "../../core/partitions/conversion.ts";

@@ -12,12 +12,12 @@ import { ConcordError } from "../../../lib/core/errors.ts";
 import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
-import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenCluster, createDrivenNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { longTest } from "../../support/long.ts";
 import { holdsAsync } from "../../support/property.ts";
+import { createMemoryNetwork } from "../../support/memory-network.ts";
 
 /** One command, or the commands of a MULTI. */
 type Request = readonly (readonly string[])[];

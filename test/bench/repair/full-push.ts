@@ -9,7 +9,6 @@ import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { ENTRY } from "../../../lib/core/data/layout.ts";
 import type { RepairAnswer } from "../../../lib/core/wire/message.ts";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
-import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
 import { openProxy } from "../../support/proxy.ts";
@@ -17,6 +16,7 @@ import type { Teardown } from "../../support/teardown.ts";
 import { json, openTestStore, rowsOf, type TestStore } from "../../support/stores.ts";
 import { parts, startWatch, untilQuiet, type Measured, type System } from "./system.ts";
 import type { Change, Side } from "./workload.ts";
+import { answerRequest } from "../../support/repair-answer.ts";
 
 const WRITES = 1_000;
 const HEADERS = { "content-type": "application/octet-stream" };

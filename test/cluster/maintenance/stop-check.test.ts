@@ -1,10 +1,10 @@
 /** Which copies a node that stops may rely on. */
 import test from "ava";
 import { StopCheck, type StopQuestion } from "../../../lib/cluster/maintenance/stop-check.ts";
-import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { at, createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
+import { createMemoryNetwork } from "../../support/memory-network.ts";
 
 const unconfirmed = (name: string) => `${name} has not confirmed yet that it holds all of this node's data`;
 

@@ -2,9 +2,9 @@
 import test from "ava";
 import { addressOf } from "../../../lib/cluster/membership/member.ts";
 import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
-import { createMemoryNetwork, type MemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
+import { createMemoryNetwork, type MemoryNetwork } from "../../support/memory-network.ts";
 
 /** A node's name is also its address, unless `names` says otherwise. */
 class Site {

@@ -3,10 +3,10 @@ import test, { type ExecutionContext } from "ava";
 import { prefixEnd, entryAt, INDEX, SEVERAL, severalAt } from "../../../lib/core/data/layout.ts";
 import { SCRUB_AT_OPEN_MAX } from "../../../lib/core/store/store-open.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { damage, rowsOf } from "../../support/stores.ts";
+import { createMemoryNetwork } from "../../support/memory-network.ts";
 
 const json = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 

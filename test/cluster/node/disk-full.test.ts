@@ -2,9 +2,9 @@
 import test from "ava";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks } from "../../support/driven-nodes.ts";
+import { createMemoryNetwork } from "../../support/memory-network.ts";
 
 const VALUE = Buffer.from(JSON.stringify("x".repeat(1_000)));
 

@@ -4,11 +4,11 @@ import type { PrimaryStatus } from "../../../lib/core/interface/primary.ts";
 import type { StorageBatch } from "../../../lib/core/ports.ts";
 import { STEP } from "../../../lib/core/steps.ts";
 import { decodeRemembered, encodeRemembered } from "../../../lib/core/wire/member-gossip.ts";
-import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 import { longTest } from "../../support/long.ts";
+import { createMemoryNetwork } from "../../support/memory-network.ts";
 
 const PRIMARY = { name: "mymaster", failoverMs: 3_000 };
 

@@ -2,9 +2,9 @@
 import test from "ava";
 import { POSTPONED_MS_MAX } from "../../../lib/cluster/repair/postponement.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
-import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type TestReplicaOptions } from "../../support/driven-nodes.ts";
+import { createMemoryNetwork } from "../../support/memory-network.ts";
 
 /** Pushes stay in `held` until the test delivers them. */
 function createHoldingNetwork() {

@@ -1,10 +1,10 @@
 /** The bytes of a push do not depend on how often the cluster's nodes have restarted. */
 import test from "ava";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
-import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
+import { createMemoryNetwork } from "../../support/memory-network.ts";
 
 const INCREMENT = { key: "count", value: undefined, increment: 1 };
 const ONE_BYTE = { key: "k", value: Buffer.from("1") };

@@ -8,11 +8,12 @@ import { Context } from "../../../lib/core/data/context.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
 import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
-import { EntriesAnswer, answerRequest, type AnswerOptions } from "../../../lib/cluster/repair/answer.ts";
+import { EntriesAnswer, type AnswerOptions } from "../../../lib/cluster/repair/answer.ts";
 import { Pull } from "../../../lib/cluster/repair/pull.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
+import { answerRequest } from "../../support/repair-answer.ts";
 
 const NOW = START_MS;
 const KEYS = 100;

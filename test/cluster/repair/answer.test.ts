@@ -13,12 +13,13 @@ import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { RepairAnswer, WireEntry } from "../../../lib/core/wire/message.ts";
 import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { ANSWER_BYTES, answerRequest } from "../../../lib/cluster/repair/answer.ts";
+import { ANSWER_BYTES } from "../../../lib/cluster/repair/answer.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { histories } from "../../support/histories.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { dots, json, liveDots, openTestStore } from "../../support/stores.ts";
 import { World } from "../../support/world.ts";
+import { answerRequest } from "../../support/repair-answer.ts";
 
 const NOW = START_MS;
 

@@ -5,12 +5,12 @@ import type { RepairRequest } from "../../../lib/core/wire/message.ts";
 import type { Comparison } from "../../../lib/core/interface/status.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { Comparer } from "../../../lib/cluster/repair/comparer.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { at, START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { pullToEnd } from "../../support/world.ts";
+import { answerRequest } from "../../support/repair-answer.ts";
 
 async function createPair(): Promise<readonly [mine: Store, theirs: Store]> {
   const [mine, theirs] = [(await openTestStore("a")).store, (await openTestStore("b")).store];

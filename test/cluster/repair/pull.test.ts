@@ -10,13 +10,13 @@ import { contentHash, DEFAULT_DIGEST_KEY } from "../../../lib/core/data/digest.t
 import { summaryOf, type RepairAnswer, type RepairRequest } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { atOnce } from "../../../lib/core/steps.ts";
-import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { sketchAnswerSteps } from "../../../lib/cluster/repair/sketch-answer.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf, textsOf, type TestStoreOptions } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd, SMALL_PAGES } from "../../support/world.ts";
+import { answerRequest } from "../../support/repair-answer.ts";
 
 const NOW = START_MS;
 const FORGETFUL = { recentDeletionsMax: 0 };

@@ -5,7 +5,6 @@ import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { INDEX, indexAt, META } from "../../../lib/core/data/layout.ts";
 import type { RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import type { PeerHint } from "../../../lib/cluster/repair/strategy.ts";
 import { Pull, type PullOptions, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { sketchAnswerSteps } from "../../../lib/cluster/repair/sketch-answer.ts";
@@ -15,6 +14,7 @@ import type { Steps } from "../../../lib/core/steps.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { damage, json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
+import { answerRequest } from "../../support/repair-answer.ts";
 
 const NOW = START_MS;
 const LARGE = 20_500;

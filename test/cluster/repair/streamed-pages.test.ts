@@ -11,13 +11,13 @@ import type { RepairAnswer, RepairRequest } from "../../../lib/core/wire/message
 import { PageReader, canStream, PageSender } from "../../../lib/core/wire/pages.ts";
 import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { atOnce } from "../../../lib/core/steps.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync, perRuns } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
+import { answerRequest } from "../../support/repair-answer.ts";
 
 const NOW = START_MS;
 const KEYS = 60;

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
-import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { attentionOfMembers } from "../../../lib/server/observability/attention.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
+import { createMemoryNetwork } from "../../support/memory-network.ts";
 
 type Folder = Pick<DrivenNodeOptions, "id" | "remembered" | "storage">;
 

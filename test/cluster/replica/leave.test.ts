@@ -2,7 +2,7 @@
 import test from "ava";
 import { LEAVE_TIMEOUT_MS } from "../../../lib/cluster/replica/leave.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
-import type { MemoryNetwork } from "../../../lib/net/transport/memory.ts";
+import type { MemoryNetwork } from "../../support/memory-network.ts";
 import { createDrivenCluster, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 
 const write = ({ kv }: DrivenNode, key: string, copies = 1) => kv.write([{ key, value: Buffer.from("1") }], { copies });

@@ -3,9 +3,9 @@ import test from "ava";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { withoutExtras } from "../../../lib/core/wire/message.ts";
 import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
-import { createMemoryNetwork, type MemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock, type ManualClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
+import { createMemoryNetwork, type MemoryNetwork } from "../../support/memory-network.ts";
 
 class Site {
   readonly network: MemoryNetwork = createMemoryNetwork();

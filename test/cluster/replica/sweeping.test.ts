@@ -6,7 +6,6 @@ import { TRUST } from "../../../lib/core/time/time-votes.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../../lib/core/store/expiry.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
-import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { at, createClock, createRandom } from "../../support/deterministic.ts";
 import {
   createDrivenCluster,
@@ -17,6 +16,7 @@ import {
   type DrivenNode,
 } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
+import { createMemoryNetwork } from "../../support/memory-network.ts";
 
 const TTL_MS = 2_000;
 const COUNT = 1_000;

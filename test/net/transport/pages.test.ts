@@ -10,7 +10,6 @@ import { encodeFrame, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
 import type { Message, RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
 import { framePartSteps, PAGES_FOLLOW, pagePartSteps, canStream } from "../../../lib/core/wire/pages.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { atOnce } from "../../../lib/core/steps.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
 import { START_MS } from "../../support/deterministic.ts";
@@ -20,6 +19,7 @@ import { PATIENCE_MS } from "../../support/patience.ts";
 import { serveDuring } from "../../support/ports.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { read } from "../../support/world.ts";
+import { answerRequest } from "../../support/repair-answer.ts";
 
 const KEYS = 40;
 

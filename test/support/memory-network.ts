@@ -1,10 +1,10 @@
 /**
- * An in-process network, for tests and for programs that embed several nodes. Messages are encoded and decoded, so nodes share no objects
- * and codec bugs show up. Delivery is immediate, ordered and lossless. The simulator has its own network.
+ * An in-process network, for tests. Messages are encoded and decoded, so nodes share no objects and codec bugs show up.
+ * Delivery is immediate, ordered and lossless. The simulator has its own network.
  */
-import { decodeFrame, encodeFrame } from "../../core/wire/frame.ts";
-import type { Message } from "../../core/wire/message.ts";
-import type { Transport } from "../../core/wire/transport.ts";
+import { decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
+import type { Message } from "../../lib/core/wire/message.ts";
+import type { Transport } from "../../lib/core/wire/transport.ts";
 
 /** The callbacks into a node. */
 export interface Receiver {
