@@ -6,7 +6,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     name: "values expire by the local clock instead of the cluster time",
     file: "lib/core/time/cluster-time.ts",
     find: "const ms = Math.floor(monotonicMs + this.#shiftMs);",
-    replace: "const ms = wallMs;",
+    replace: "const ms = now.wallMs;",
     faults: ["restart-clock", "clock-hour"],
   },
 ];
