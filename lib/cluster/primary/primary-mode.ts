@@ -366,7 +366,10 @@ export class PrimaryMode {
   }
 
   #reviewReach(view: VotersView, hasQuorum: boolean, nowMs: number): string | undefined {
-    if (this.election.role(nowMs) !== "searching") return void (this.#claimedMs = nowMs);
+    if (this.election.role(nowMs) !== "searching") {
+      this.#claimedMs = nowMs;
+      return;
+    }
     const isLong = nowMs - this.#claimedMs >= 2 * this.options.failoverMs;
     if (hasQuorum) return isLong ? whyNoPrimary(view) : undefined;
     return isLong || this.whyCutOff !== undefined || !isAnyAwaited(view.peers, nowMs) ? whyNoQuorum(view) : undefined;
