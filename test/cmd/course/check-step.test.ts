@@ -61,7 +61,7 @@ test.serial("--json has the score, every check and the logs", async (t) => {
   const results = (checks as { name: string; result: string }[]).map(({ name, result }) => `${name} ${result}`);
   t.deepEqual(results, ["ping passed", "push passed", "hash failed", "delete not reached"]);
   t.regex(checks[2].failure.hint, /GET \/store\/hash answers/);
-  t.deepEqual(readdirSync(logs), ["messages.log", "node1.log", "node2.log", "node3.log"]);
+  t.deepEqual(readdirSync(logs), ["messages.log", "node1.log", "node2.log", "node3.log", "node4.log"]);
   t.regex(readFileSync(join(logs, "messages.log"), "utf8"), /node1 > node2: POST \/replicate \{"key":.* => 200 /);
 });
 

@@ -6,7 +6,7 @@ import { WRONG_NODES } from "./wrong-nodes.ts";
 
 test("every check has a wrong node", (t) => {
   const names = STEPS.flatMap(({ checks }) => checks.map(({ name }) => name));
-  t.deepEqual(new Set(WRONG_NODES.flat().map(([, name]) => name)), new Set(names));
+  t.deepEqual([...new Set(WRONG_NODES.flat().map(([, name]) => name))].sort(), names.sort());
 });
 
 for (const [at, nodes] of WRONG_NODES.entries())

@@ -55,7 +55,7 @@ function arrow(from: number, to: number, shaft: string, head = from < to ? ">" :
 const OUTCOMES = {
   held: "delayed by the checker",
   cut: "lost in the cut",
-  refused: "the checker has answered 503",
+  refused: "the checker has answered 429",
   sent: "no answer yet",
   unanswered: "the node gave no answer",
   answered: "answered",

@@ -21,17 +21,20 @@ export interface Message extends Link {
   gaveUpMs?: number;
 }
 
-/** `hold` keeps a request open until a later rule decides otherwise. `refuse` answers 503. */
+/** `hold` keeps a request open until a later rule decides. `refuse` answers 429, because a node may take only 5xx for a failure. */
 export type Rule = (message: Message) => "pass" | "cut" | "hold" | "refuse";
 
 /** In one check. Only a loop sends this many requests over a link, or this many equal pushes. */
 const REQUESTS_MAX = 1_500;
 const COPIES_MAX = 40;
 
+/** A repair that has failed sends the same pairs again. */
+const ATTEMPTS = 3;
+
 export class Network {
   readonly messages: Message[] = [];
   isFlooded = false;
-  /** When a node last sent data that it had not sent before in this check. */
+  /** When a node last sent data that it had not sent often in this check. */
   progressMs = -Infinity;
   readonly #proxies: (Link & { readonly server: Server })[] = [];
   readonly #held = new Map<Message, ServerResponse>();
@@ -105,7 +108,7 @@ export class Network {
     if (fate === "pass") this.#pass(message, response).catch(() => response.destroy());
     else if (fate === "refuse") {
       message.state = "refused";
-      response.writeHead(503, { "content-type": "application/json" }).end('{"error":"the checker refuses this request"}');
+      response.writeHead(429, { "content-type": "application/json" }).end('{"error":"the checker refuses this request"}');
     } else {
       message.state = "cut";
       response.destroy();
@@ -132,7 +135,7 @@ export class Network {
     // A real node repeats some frames on purpose.
     if (!carriesData(message) || isOfRealNode(message)) return;
     const copies = add(`${link} ${request.path} ${String(request.body)}`);
-    if (copies === 1) this.progressMs = message.atMs;
+    if (copies <= ATTEMPTS) this.progressMs = message.atMs;
     if (copies > COPIES_MAX) this.isFlooded = true;
   }
 }

@@ -15,12 +15,12 @@ const KEYS = ["red", "green", "blue", "black"];
 /** Step 3 keeps new keys through any fault. An overwrite is safe only while there is none. */
 export function planOfPairs(prng: Prng): Action[] {
   const write = (at: number): Action => ({ kind: "write", node: prng.below(3), key: `key-${at}`, value: `v${at}` });
-  const actions = Array.from({ length: 20 }, (_, at) => (prng.chance(0.6) ? write(at) : faultOf(prng)));
+  const actions = Array.from({ length: 16 }, (_, at) => (prng.chance(0.6) ? write(at) : faultOf(prng)));
   const victim = prng.below(3);
-  const before = actions.splice(0, prng.between(4, 12)).filter((action) => action.kind !== "write" || action.node !== victim);
-  const again = [...before, ...actions].filter(({ kind }) => kind === "write").slice(0, 2);
-  const overwrites = again.map((action, at) => ({ ...action, node: prng.below(3), value: `w${at}` }));
-  return [...before, { kind: "restart", node: victim }, ...actions, { kind: "settle" }, ...overwrites];
+  const before = actions.splice(0, prng.between(4, 10)).filter((action) => action.kind !== "write" || action.node !== victim);
+  const again = [...before, ...actions].filter(({ kind }) => kind === "write").slice(0, 1);
+  const overwrites = again.map((action) => ({ ...action, node: prng.below(3), value: "new" }));
+  return [...before, { kind: "restart", node: victim }, ...actions, ...overwrites];
 }
 
 export function planOfDots(prng: Prng): Action[] {

@@ -75,23 +75,3 @@ export async function newHashAt(scene: Scene, node: Program, others: readonly st
   const seen = `${hash}, which other data has had too`;
   throw new Mistake({ last: `${node.name}: ${requestText(HASH)}`, expected: "a new hash", seen, hint });
 }
-
-/** A node that waits for its peers is slow every time. A busy machine rarely is, and then also for the read. */
-const TRIES = 3;
-const SLOW_MS = 200;
-
-/** Requires that `write` is answered at once, while the node's peers are silent. */
-export async function answersAtOnce(scene: Scene, read: () => Promise<unknown>, write: (at: number) => Promise<unknown>): Promise<void> {
-  const timed = async (action: () => Promise<unknown>): Promise<number> => {
-    const startMs = performance.now();
-    await action();
-    return performance.now() - startMs;
-  };
-  let tookMs = 0;
-  for (let at = 0; at < TRIES; at++) {
-    tookMs = await timed(() => write(at));
-    if (tookMs < SLOW_MS * (scene.options.waitMs / 6_000) || tookMs < 3 * (await timed(read))) return;
-  }
-  const hint = "Do not let the client wait for the peers. Answer first, and push in the background.";
-  throw new Mistake({ last: "Each of these requests", expected: "an answer at once", seen: `one after ${Math.round(tookMs)} ms`, hint });
-}

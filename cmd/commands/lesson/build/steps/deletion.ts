@@ -1,20 +1,10 @@
 /** The checks of step 4. */
-import { deletionOf, HASH, PING } from "../http.ts";
-import { carriesData, isOn, type Message } from "../network.ts";
+import { deletionOf, HASH } from "../http.ts";
+import { isOn, type Message } from "../network.ts";
 import { untilCalm } from "../pings.ts";
 import { Mistake, type Scene } from "../scene.ts";
-import {
-  answersAtOnce,
-  awkwardPairs,
-  DELETION_PUSHED,
-  hashAt,
-  holdRepairs,
-  PUSHED,
-  pushesIn,
-  SAME_HASH,
-  shared,
-  type Check,
-} from "./check.ts";
+import { awkwardPairs, DELETION_PUSHED, hashAt, holdRepairs, PUSHED, pushesIn, SAME_HASH, shared, STUDENTS, type Check } from "./check.ts";
+import { checkSilentPeers } from "./silence.ts";
 
 export const DELETE: readonly Check[] = [
   {
@@ -55,28 +45,27 @@ export const DELETE: readonly Check[] = [
   },
   {
     name: "rewrite",
-    goal: "A deletion is answered at once, and its key can be written again.",
+    goal: "A deleted key can be written again.",
     async play(scene) {
-      const [one, other] = scene.nodes;
       await untilCalm(scene);
-      const keys = [await shared(scene, "first"), await shared(scene, "first"), await shared(scene, "first")];
-      scene.setRule((message) => (carriesData(message) ? "hold" : "pass"), "Pushes are delayed.");
-      await answersAtOnce(
-        scene,
-        () => scene.send(one, PING),
-        (at) => scene.delete(one, keys[at]!),
-      );
-      scene.heal();
-      await scene.spreads(keys[0]!, undefined, DELETION_PUSHED);
-      await scene.put(other, keys[0]!, "first");
-      await scene.spreads(keys[0]!, "first", "A deletion removes one value. It must not ban its key.");
-      const last = [await shared(scene, "last"), await shared(scene, "last")];
-      for (const [at, dead] of scene.nodes.slice(1).entries()) {
-        const key = last[at]!;
-        scene.setRule((message) => (carriesData(message) && message.to === dead ? "cut" : "pass"), `Pushes to ${dead.name} fail.`);
-        await scene.delete(one, key);
-        await scene.spreads(key, undefined, "A push that fails must not keep the deletion from the other peer.", [scene.nodes[2 - at]!]);
-      }
+      const key = await shared(scene, "first");
+      await scene.delete(scene.nodes[0], key);
+      await scene.spreads(key, undefined, DELETION_PUSHED);
+      await scene.put(scene.nodes[1], key, "first");
+      await scene.spreads(key, "first", "A deletion removes one value. It must not ban its key.");
+    },
+  },
+  {
+    name: "delete-apart",
+    goal: "A silent peer does not hold up a deletion.",
+    designs: STUDENTS,
+    async play(scene) {
+      await untilCalm(scene);
+      const keys: string[] = [];
+      while (keys.length < 3) keys.push(await shared(scene, "here"));
+      scene.story.length = 0;
+      await checkSilentPeers(scene, (at) => scene.delete(scene.nodes[0], keys[at]!));
+      for (const key of keys.slice(0, 2)) await scene.spreads(key, undefined, DELETION_PUSHED);
     },
   },
 ];
@@ -84,10 +73,7 @@ export const DELETE: readonly Check[] = [
 /** The second and the third node have made one change each. With dots, a repair that had begun before may be among their requests. */
 function checkNothingIsPushedOn(scene: Scene, pushes: readonly Message[]): void {
   const allowed = scene.design === "dots" ? 2 : 1;
-  for (const link of scene.network.links.filter(({ from }) => from !== scene.nodes[0]))
-    scene.forbid(
-      pushes.filter(isOn(link))[allowed],
-      "no request",
-      "Only the node that took a change pushes it. A peer must not push it on.",
-    );
+  const hint = "Only the node that took a change pushes it. A peer must not push it on.";
+  const links = scene.network.links.filter(({ from }) => from !== scene.nodes[0]);
+  for (const link of links) scene.forbid(pushes.filter(isOn(link))[allowed], "no request", hint);
 }

@@ -168,15 +168,22 @@ export const DOTS: readonly Check[] = [
   },
   {
     name: "every-ping",
-    goal: "A repair spreads a replicated pair, although no ping has failed.",
+    goal: "A replicated pair replaces all siblings, and the next repair spreads it.",
     async play(scene) {
-      const [node] = scene.nodes;
-      const key = await shared(scene, "old");
+      const keys = scene.nodes.map(() => scene.newKey());
+      scene.setRule(() => "hold", "All requests between the nodes are delayed.");
+      for (const key of keys) for (const writer of scene.nodes) await scene.put(writer, key, writer.name);
+      scene.heal();
+      await scene.agree(HASH, SAME_HASH);
       const { links, messages } = scene.network;
       const compares = (): boolean => links.every((link) => comparesAgain(messages.filter(isOn(link))));
       if (scene.design !== "real") await scene.awaits(compares, "GET /store/hash at each ping", EVERY_PING);
-      await scene.replicate(node, key, "copy");
-      await scene.spreads(key, "copy", `${EVERY_PING} POST /replicate is a write with a new dot.`);
+      // Each node replaces one conflict, because the dot of one of them may hide a sibling that has wrongly stayed.
+      for (const [at, node] of scene.nodes.entries()) {
+        await scene.replicate(node, keys[at]!, "copy");
+        await scene.shows(node, keys[at]!, "copy", "POST /replicate is a write: it has a new dot, and replaces all siblings.");
+      }
+      for (const key of keys) await scene.spreads(key, "copy", EVERY_PING);
     },
   },
   {

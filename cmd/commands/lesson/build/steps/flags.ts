@@ -1,16 +1,24 @@
 /** Tells a program that reads --timeout and --pingfreq from one that has the checker's usual values built in. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { LONG_SECONDS, PING_MS, TIMEOUT_MS } from "../cluster.ts";
-import { post, send } from "../http.ts";
+import { PING, post, send } from "../http.ts";
 import { carriesData, isOn } from "../network.ts";
+import type { Program } from "../program.ts";
 import { Mistake, type Scene } from "../scene.ts";
 
 /** Starts the fourth node with long times, and gives it a write. It runs beside the other checks, so that it costs little time. */
 export async function startFourth(scene: Scene): Promise<void> {
   const { fourth } = scene.cluster;
   if (fourth.isStarted) return;
-  await scene.start([fourth]);
-  // Another check has the hint for a node that makes its client wait.
-  send(fourth.port, post("/store", '{"key":"patience","value":1}'), scene.options.stopping).catch(() => undefined);
+  await scene.cluster.start(fourth, { isLone: false });
+  // Other checks have the hints for a node that does not start, or that makes its client wait.
+  writeWhenUp(fourth, scene.options.stopping).catch(() => undefined);
+}
+
+async function writeWhenUp(node: Program, signal: AbortSignal): Promise<void> {
+  const isUp = (): Promise<boolean> => send(node.port, PING, signal).then(Boolean, () => false);
+  while (node.isStarted && !(await isUp())) await sleep(100, undefined, { signal });
+  if (node.isStarted) await send(node.port, post("/store", '{"key":"patience","value":1}'), signal);
 }
 
 export async function checkTimeoutFlag(scene: Scene): Promise<void> {
@@ -46,5 +54,6 @@ export async function checkPingFlag(scene: Scene): Promise<void> {
 async function observe(scene: Scene, ms: number): Promise<void> {
   await startFourth(scene);
   const { messages } = scene.cluster.aside;
-  await scene.until(() => performance.now() - (messages.find(carriesData)?.atMs ?? Infinity) > ms);
+  await scene.until(() => messages.some(carriesData));
+  await scene.pause((messages.find(carriesData)?.atMs ?? 0) + ms - performance.now());
 }

@@ -1,12 +1,11 @@
 /** The checks of step 2. Each leaves the nodes with equal data, because these nodes may have no repair. */
-import { TIMEOUT_MS } from "../cluster.ts";
-import { fieldIn, PING } from "../http.ts";
+import { fieldIn } from "../http.ts";
 import { carriesData, is, mentions, type Message } from "../network.ts";
 import { untilCalm } from "../pings.ts";
-import type { Program } from "../program.ts";
-import { Mistake, type Scene } from "../scene.ts";
-import { answersAtOnce, awkwardPairs, holdRepairs, PUSHED, pushesIn, QUIET_MS, shared, STUDENTS, type Check } from "./check.ts";
+import type { Scene } from "../scene.ts";
+import { awkwardPairs, holdRepairs, PUSHED, pushesIn, QUIET_MS, shared, STUDENTS, type Check } from "./check.ts";
 import { checkTimeoutFlag, startFourth } from "./flags.ts";
+import { checkSilentPeers } from "./silence.ts";
 
 const REPLICATE = { method: "POST", path: "/replicate" };
 const OLD_DOTS = "The context of a push has the new dot, and those of the values that it replaces.";
@@ -16,6 +15,7 @@ export const PUSH: readonly Check[] = [
     name: "push",
     goal: "A write at any node reaches the others, and leaves other keys alone.",
     async play(scene) {
+      if (scene.design !== "real") await startFourth(scene);
       await untilCalm(scene);
       holdRepairs(scene);
       const [first] = scene.nodes;
@@ -92,34 +92,9 @@ export const PUSH: readonly Check[] = [
     goal: "A silent peer holds up neither the client nor the other peer.",
     designs: STUDENTS,
     async play(scene) {
-      await startFourth(scene);
-      const [writer, ...peers] = scene.nodes;
       const keys = [scene.newKey(), scene.newKey(), scene.newKey()];
-      const sent = scene.watch();
-      const startMs = performance.now();
-      const later = scene.newKey();
-      const pushOf = (key: string, peer: Program): Message[] | Message => sent().find((one) => one.to === peer && mentions(one, key)) ?? [];
-      const pushes = (): Message[] => [keys[0]!, later].flatMap((key) => peers.flatMap((peer) => pushOf(key, peer)));
-      scene.setRule((message) => (carriesData(message) ? "hold" : "pass"), "Pushes get no answer.");
-      await answersAtOnce(
-        scene,
-        () => scene.send(writer, PING),
-        (at) => scene.put(writer, keys[at]!, "soon"),
-      );
-      await scene.put(writer, later, "soon");
-      const answeredMs = performance.now();
-      const apart = "Send each push by itself, at once. It must wait neither for another peer nor for an earlier push.";
-      await scene.awaits(() => pushes().length === 4, "a push of each write to each peer", apart);
-      const late = pushes().find(({ atMs }) => atMs - answeredMs > 0.75 * TIMEOUT_MS);
-      scene.forbid(late, "this push at once", apart);
-      const hint = "Give up on a request after --timeout seconds, and close its connection.";
-      const haveEnded = (): boolean => pushes().every(({ gaveUpMs }) => gaveUpMs !== undefined);
-      await scene.awaits(haveEnded, "the end of these pushes", hint, TIMEOUT_MS + Math.round(scene.options.waitMs / 3));
-      const tookMs = Math.round(Math.min(...pushes().map(({ gaveUpMs }) => gaveUpMs!)) - startMs);
-      if (tookMs < 0.75 * TIMEOUT_MS)
-        throw new Mistake({ last: `${writer.name} gives up`, expected: "after 2 s", seen: `${tookMs} ms`, hint });
-      scene.heal();
-      for (const key of [keys[0]!, later]) await scene.spreads(key, "soon", PUSHED);
+      await checkSilentPeers(scene, (at) => scene.put(scene.nodes[0], keys[at]!, "soon"));
+      for (const key of keys.slice(0, 2)) await scene.spreads(key, "soon", PUSHED);
       await checkTimeoutFlag(scene);
     },
   },

@@ -55,11 +55,11 @@ export const PING_AND_REPAIR: readonly Check[] = [
       await untilCalm(scene);
       await shared(scene, "everywhere");
       await scene.agree(HASH, SAME_HASH);
-      scene.cut(away);
+      scene.setRule((link) => (touches(link, away) ? "refuse" : "pass"), `Requests from and to ${away.name} get 429.`);
       await untilNoticed(scene, (link) => touches(link, away));
       const sent = scene.watch();
       scene.heal();
-      const hint = "When a peer that was down answers, ask for its hash. Send it your pairs only if that differs from yours.";
+      const hint = "A ping without a 200 has failed. When the peer is back, ask for its hash, and send pairs only if that differs.";
       const links = scene.network.links.filter((link) => touches(link, away));
       const hashOn = (link: Link): Message | undefined => sent().find((message) => isOn(link)(message) && is(message.request, HASH));
       await scene.awaits(() => links.every((link) => hashOn(link)?.answer !== undefined), "GET /store/hash on each joined link", hint);
@@ -182,7 +182,7 @@ async function restartWithFailure(scene: Scene, victim: Program, key: string): P
     if (!isFirst(message) || !isRepairing(message)) return "pass";
     refused.add(message.from);
     return "refuse";
-  }, `Each node's first attempt to send ${key} will get 503.`);
+  }, `Each node's first attempt to send ${key} will get 429.`);
   await scene.restart(victim);
   await scene.awaits(() => refused.size > 0, `a repair of ${victim.name}`, REPAIRED);
   const hint = "If a repair fails midway, also by a status other than 200, treat the peer as down. The next ping then tries again.";
