@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { formatIncarnation, incarnationIn } from "../core/data/dot.ts";
 import type { VoterRecord } from "../core/interface/voters.ts";
 import type { StorageChange } from "../core/ports.ts";
-import { doubtRow } from "../core/store/history.ts";
+import { doubtRow } from "../core/history/history.ts";
 import { replaceFileDurably } from "./atomic-file.ts";
 import { storageError } from "./failure.ts";
 import { featuresOf, makeRoomForSmallFile, setFeatures } from "./folder.ts";

@@ -8,9 +8,9 @@ const MODE = "lib/cluster/primary/primary-mode.ts";
 const bugs: readonly Mutant[] = [
   {
     name: "a candidate serves before it has repaired",
-    file: ELECTION,
-    find: "catchUp.isDone(peer) || catchUp.hasFailed(peer)",
-    replace: "sameClaim(peer.state.claim, this.claim)",
+    file: "lib/cluster/primary/without-quorum.ts",
+    find: "catchUp.hasEnded(peer)",
+    replace: "votes.includes(peer)",
   },
   {
     name: "a batch of an older claim is confirmed",
@@ -57,7 +57,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "followers that have left count for a paused primary",
-    file: "lib/cluster/primary/rules.ts",
+    file: "lib/cluster/primary/ranking.ts",
     find: "!hasLeft(id)",
     replace: "true",
   },

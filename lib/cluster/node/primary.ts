@@ -87,7 +87,7 @@ export class NodePrimary implements Primary {
   confirmedSince(depositions: number): Promise<void> | undefined {
     if (depositions !== this.depositions) return Promise.reject(unknownOutcome());
     // The request may have seen the writes of each term since it began, and the newest term covers them all.
-    return this.confirmed(this.#deps.mode.election.leaderStates.at(-1)!.claim.term);
+    return this.confirmed(this.#deps.mode.election.leaderStates.at(-1)?.claim.term ?? 0);
   }
 
   async handOver(to?: string): Promise<PrimaryNode> {

@@ -50,6 +50,10 @@ export class CatchUp {
     return this.#fetches.get(member.address)?.state === "failed";
   }
 
+  hasEnded(peer: ElectionPeer): boolean {
+    return this.isDone(peer) || this.hasFailed(peer);
+  }
+
   /** A repair from a node that is gone has all its pages. It ends first, so that no batch is seen in part. */
   isBlocked(peers: readonly ElectionPeer[], nowMs: number): boolean {
     return peers.some((peer) => !peer.isOutside && peer.member.address === this.#puller.activePeer && peer.isAbsent(nowMs));
@@ -58,7 +62,8 @@ export class CatchUp {
   /** `votes`: the peers that have accepted the claim. */
   fetch(votes: readonly ElectionPeer[], peers: readonly ElectionPeer[], now: Now): Output[] {
     // A repair from a node that is gone would block the others.
-    const cancelled = this.isBlocked(peers, now.monotonicMs) ? this.observe(this.#puller.onPeerDown(this.#puller.activePeer!, now)) : [];
+    const gone = this.isBlocked(peers, now.monotonicMs) ? this.#puller.activePeer : undefined;
+    const cancelled = gone === undefined ? [] : this.observe(this.#puller.onPeerDown(gone, now));
     return [...cancelled, ...votes.flatMap((peer) => this.#fetchFrom(peer, now))];
   }
 

@@ -3,7 +3,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Output } from "../../core/interface/output.ts";
 import { NOBODY } from "../../core/wire/heartbeat.ts";
 import type { ElectionPeer } from "./peer.ts";
-import { PRIORITY } from "./rules.ts";
+import { PRIORITY } from "./ranking.ts";
 
 export class Handover {
   /** Undefined for the best follower. */

@@ -3,6 +3,7 @@ import type { PrimaryEvent } from "../../core/interface/primary.ts";
 import { compareClaims, NOBODY, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Remembered } from "../../core/wire/member-gossip.ts";
 import type { ElectionPeer, Reached } from "./peer.ts";
+import { highestOf } from "./ranking.ts";
 
 /** The longest wait, in failover times from the start of this node. */
 const WAIT_FACTOR = 20;
@@ -76,7 +77,8 @@ export class LastPrimary {
 
 /** The id in the highest claim, if that is known only from disks. A node that knows its process has seen it end, and takes over as usual. */
 function holderOf(own: Claim, reached: readonly Reached[]): string | undefined {
-  const claims = [own, ...reached.map(({ state }) => state.claim)].sort((a, b) => compareClaims(b, a));
-  const wasSeen = claims.some((claim) => compareClaims(claim, claims[0]!) === 0 && claim.instance !== NOBODY);
-  return wasSeen || claims[0]!.id === NOBODY ? undefined : claims[0]!.id;
+  const claims = [own, ...reached.map(({ state }) => state.claim)];
+  const highest = highestOf(claims);
+  const wasSeen = claims.some((claim) => compareClaims(claim, highest) === 0 && claim.instance !== NOBODY);
+  return wasSeen || highest.id === NOBODY ? undefined : highest.id;
 }

@@ -4,11 +4,12 @@
  */
 import type { PrimaryEvent } from "../../core/interface/primary.ts";
 import type { Now } from "../../core/ports.ts";
+import { invariant } from "../../core/history/invariant.ts";
 import { sameClaim, type Claim, type LeaderReport } from "../../core/wire/heartbeat.ts";
 import type { Pusher } from "../push/pusher.ts";
 import { SLOW_FACTOR, type ElectionPeer, type SentHeartbeat } from "./peer.ts";
 import { leaseMsOf } from "./vote.ts";
-import type { Voters } from "./voters.ts";
+import type { Voters } from "./voters/voters.ts";
 
 /** The share of a follower's promise on which the primary relies. The rest allows for clocks that run at different speeds. */
 const LEASE_SHARE = 0.9;
@@ -212,6 +213,7 @@ export class LeaderState {
   #commit(nowMs: number): void {
     const position = this.#agreed(this.#pusher.position, ({ confirmed }) => confirmed);
     if (position <= this.commitPosition) return;
+    invariant(this.end === undefined, "a primary confirms nothing after its term has ended");
     this.commitPosition = position;
     if (nowMs < this.#leaseMs) this.#supportedMs = nowMs;
   }

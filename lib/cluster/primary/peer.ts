@@ -6,7 +6,7 @@ import { sameSummary, type Heartbeat, type Summary } from "../../core/wire/messa
 import type { Point } from "../../core/wire/point.ts";
 import type { CopyReport, VoterState } from "../../core/wire/voter-state.ts";
 import type { ClusterMember } from "../membership/member.ts";
-import { Lag } from "./lag.ts";
+import { Lag } from "./voters/lag.ts";
 
 /** A heartbeat that has not been answered yet. */
 export interface SentHeartbeat {
@@ -21,6 +21,13 @@ export const SLOW_FACTOR = 3;
 
 /** A peer that answers, so that its state is known. */
 export type Reached = ElectionPeer & { readonly state: ElectionState };
+
+/** One that has also shown that it runs with voters. */
+export type Voting = Reached & { readonly voter: VoterState };
+
+export function isVoting(peer: ElectionPeer): peer is Voting {
+  return peer.state !== undefined && peer.voter !== undefined;
+}
 
 export class ElectionPeer {
   readonly member: ClusterMember;

@@ -31,8 +31,9 @@ export class Splits {
   /** A primary that ended during a split had nobody to yield to, so it records the split after its restart. */
   #reviewEarlierRun(reached: readonly Reached[], wallMs: number): PrimaryEvent[] {
     const other = reached.find(({ state }) => state.report !== undefined);
-    if (this.servedUntilMs === undefined || other === undefined) return [];
-    const [fromMs, untilMs] = [other.state.report!.sinceMs, Math.min(this.servedUntilMs, wallMs)];
+    if (this.servedUntilMs === undefined || other?.state.report === undefined) return [];
+    const fromMs = other.state.report.sinceMs;
+    const untilMs = Math.min(this.servedUntilMs, wallMs);
     this.servedUntilMs = undefined;
     return untilMs - fromMs > CLOCK_SKEW_MS ? this.onYielded(other.member.name, fromMs, untilMs) : [];
   }

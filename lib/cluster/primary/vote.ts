@@ -1,5 +1,6 @@
 /** The claim that this node has accepted, and its promise to accept no other for the time of a lease. */
 import { LEASES_PER_FAILOVER } from "../../core/interface/voters.ts";
+import { invariant } from "../../core/history/invariant.ts";
 import { compareClaims, NOBODY, sameClaim, type Claim } from "../../core/wire/heartbeat.ts";
 import type { ElectionPeer } from "./peer.ts";
 
@@ -9,13 +10,22 @@ export function leaseMsOf(failoverMs: number, hasQuorum: boolean): number {
 
 export class Vote {
   /** The highest claim that this node has made or accepted. One that was read from the disk names no process. */
-  claim: Claim;
+  #claim: Claim;
   /** Without `to`: any promise of this node's earlier run. */
   #promise: { readonly to?: ElectionPeer; readonly untilMs: number } | undefined;
 
   constructor(stored: Omit<Claim, "instance">, boundUntilMs: number) {
-    this.claim = { ...stored, instance: NOBODY };
+    this.#claim = { ...stored, instance: NOBODY };
     this.#promise = { untilMs: boundUntilMs };
+  }
+
+  get claim(): Claim {
+    return this.#claim;
+  }
+
+  accept(claim: Claim): void {
+    invariant(compareClaims(claim, this.#claim) >= 0, "a node's claim never decreases");
+    this.#claim = claim;
   }
 
   promise(to: ElectionPeer, untilMs: number): void {
@@ -36,7 +46,7 @@ export class Vote {
 
   mayAccept(claim: Claim, nowMs: number): boolean {
     const order = compareClaims(claim, this.claim);
-    if (sameClaim(claim, this.claim) || (order === 0 && this.claim.instance === NOBODY)) return true;
-    return order >= 0 && !this.isBound(nowMs);
+    if (order < 0) return false;
+    return sameClaim(claim, this.claim) || (order === 0 && this.claim.instance === NOBODY) || !this.isBound(nowMs);
   }
 }

@@ -34,6 +34,8 @@ export interface PushPeer {
 }
 
 export interface PusherOptions {
+  /** Returns undefined while this node may push freely. */
+  readonly rights?: () => PushRights | undefined;
   /** A peer that lags by this many changes is left to repair. */
   readonly pushKeysMax: number;
   /** Lowers `PUSH_ENTRIES_MAX`, so that small stores have cut pushes too. */
@@ -48,7 +50,7 @@ export interface PusherOptions {
   readonly waitingWritesMax: number;
 }
 
-/** Limits the pushes of a node whose data flows one way (../primary/one-history.ts). */
+/** Limits the pushes of a node whose data flows one way (../primary/voters/one-history.ts). */
 export interface PushRights {
   readonly mayPush: boolean;
   /** `isComplete`: the push reaches the end of the log. */
@@ -66,7 +68,6 @@ interface WaitingWrite {
 }
 
 export class Pusher {
-  rights: PushRights | undefined;
   readonly #store: Store;
   readonly #peers: PushPeers;
   readonly #options: PusherOptions;
@@ -215,7 +216,7 @@ export class Pusher {
     const members = this.#peers.members();
     this.#recentMax = members.length + 2;
     for (const peer of this.#streams.keys()) if (!members.some(({ address, isUp }) => isUp && address === peer)) this.onPeerDown(peer);
-    if (this.rights?.mayPush === false) this.#streams.clear();
+    if (this.#options.rights?.()?.mayPush === false) this.#streams.clear();
     const built = new Map<string, Batch>();
     const laterMs: number[] = [];
     for (const peer of members) {
@@ -327,7 +328,7 @@ export class Pusher {
     }
     const exchange = this.#nextExchange();
     stream.onSent(exchange, batch, this.position, monotonicMs);
-    const own = this.rights?.extrasOf(end === this.position);
+    const own = this.#options.rights?.()?.extrasOf(end === this.position);
     const extras = gap === undefined ? own : { ...own, gap };
     return [...outputs, { type: "send", to, message: { kind: "push", exchange, entries, context, ...(extras && { extras }) } }];
   }

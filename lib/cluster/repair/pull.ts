@@ -56,7 +56,7 @@ const PEER_LAG_DOTS_MAX = 65_536;
 /** These faults reject only the affected entry. The remaining entries are still merged. */
 const NON_FATAL_FAULTS: ReadonlySet<FaultReason> = new Set(["no-room", "dot"]);
 
-/** Makes a repair end with a copy that equals the peer's, instead of their merge (../primary/rewind.ts). */
+/** Makes a repair end with a copy that equals the peer's, instead of their merge (../primary/voters/rewind.ts). */
 export interface Mirror {
   /** Throws PeerFault if the page must not be merged. */
   checkPage(answer: RepairAnswer, theirs: Context): void;

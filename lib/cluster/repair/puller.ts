@@ -27,6 +27,8 @@ export interface PullerOptions extends PullOptions {
   readonly jitterMs: number;
   /** Returns false while it is another copy's turn to repair. */
   readonly mayStart?: () => boolean;
+  /** Returns undefined while this node may repair from any peer. */
+  readonly sources?: () => RepairSources | undefined;
   /** How many values the peer held at its last ping. */
   readonly countOf?: (peer: string) => number | undefined;
 }
@@ -57,7 +59,7 @@ export interface PullerStep {
   readonly merged: readonly MergeOutcome[];
 }
 
-/** Limits the repairs of a node whose data flows one way (../primary/one-history.ts). */
+/** Limits the repairs of a node whose data flows one way (../primary/voters/one-history.ts). */
 export interface RepairSources {
   mayRepairFrom(peer: string): boolean;
   /** Whether the peer is known to hold every acknowledged write of this copy, without a repair from it. */
@@ -118,7 +120,6 @@ export class Puller {
   readonly #gaps = new Receipts();
   /** When a repair last got a part of a response, or did local work. */
   advancedMs = -Infinity;
-  sources: RepairSources | undefined;
   #isPaused = false;
   readonly #pageSize = new PageSize();
   #endedCount = 0;
@@ -131,6 +132,10 @@ export class Puller {
     this.#options = options;
     this.#random = random;
     this.#nextExchange = nextExchange;
+  }
+
+  get sources(): RepairSources | undefined {
+    return this.#options.sources?.();
   }
 
   get activePeer(): string | undefined {

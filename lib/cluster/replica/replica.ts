@@ -92,7 +92,8 @@ export class Replica {
     const members = new MemberExchange({ self, membership, random, isNew: () => plan.isNew(), peering }, options, now);
     this.members = members;
     this.time = new TimeExchange(time, membership, instance, (at) => (this.primary?.route(at.monotonicMs) ?? "here") === "here");
-    const shared = { self, membership, members, options, nextExchange };
+    const oneHistory = () => (this.primary?.oneHistory?.hasBegun === true ? this.primary.oneHistory : undefined);
+    const shared = { self, membership, members, options: { ...options, sources: oneHistory, rights: oneHistory }, nextExchange };
     const voterExtras = () => this.primary?.voterExtras;
     this.#older = new OlderPeers(membership, () => this.placement.copies, voterExtras);
     this.#peers = new PeerPings({ ...shared, voterExtras, older: this.#older, isCompared: peering.isCompared, data: () => this.placement });
@@ -265,8 +266,10 @@ export class Replica {
       case "heartbeat-ack":
         return this.primary?.onHeartbeat(sender, message, now) ?? [];
       case "push":
-      case "repair-answer":
-        return this.primary?.oneHistory?.refuse(sender, message, now) ?? this.placement.onMessage(message, sender, now);
+      case "repair-answer": {
+        const screening = this.primary?.oneHistory?.screen(sender, message, now);
+        return screening?.is === "refused" ? screening.outputs : this.placement.onMessage(message, sender, now);
+      }
       case "push-ack": {
         const deliver = () => this.placement.onMessage(message, sender, now);
         return this.primary?.onPushAck(sender, message, now, deliver) ?? deliver();

@@ -40,8 +40,6 @@ export interface VoterOptions {
   readonly names: readonly string[];
   /** Undefined for a folder that has run without voters. Such a node works as before until the list takes effect. */
   readonly record: VoterRecord | undefined;
-  /** The node behaves like version 0.6.0, which knows no history. The simulator tests upgrades this way. */
-  readonly isOlder?: boolean | undefined;
 }
 
 /** For a folder that is new or has lost its record. The node may have been a voter, so it must not serve alone. */

@@ -10,7 +10,7 @@
 import { rebuildDerived } from "../collections/rebuild.ts";
 import { TOTALS } from "../collections/rows.ts";
 import { shareOf } from "./budget.ts";
-import { hasHistoryRows, leaveHistory } from "./leave-history.ts";
+import { hasHistoryRows, leaveHistory } from "../history/leave-history.ts";
 import { Scrub } from "./scrub.ts";
 import { decodeSiblings, encodeSiblings } from "../data/codec.ts";
 import { Context } from "../data/context.ts";

@@ -30,8 +30,9 @@ import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
 import { contextAt, dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
-import { History } from "./history.ts";
-import { Lineage } from "./lineage.ts";
+import { History } from "../history/history.ts";
+import { invariant } from "../history/invariant.ts";
+import { Lineage } from "../history/lineage.ts";
 import { LiveSet } from "./live-set.ts";
 import type { Summary, WireEntry } from "../wire/message.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
@@ -292,8 +293,8 @@ export class Store {
     return (this.history ??= new History(this, this.#overlay, () => this.#touch()));
   }
 
-  /** Call this when the copy has no point and no undo rows. */
   endHistory(keepsId: boolean): void {
+    invariant(this.history?.point === undefined, "a copy gives up its point before it leaves its history");
     this.history?.writeRows();
     this.history = undefined;
     if (!keepsId) this.lineage.forget();

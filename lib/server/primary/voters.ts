@@ -6,7 +6,7 @@ import { blankRecord, LEASES_PER_FAILOVER, listOf, type VoterOptions, type Voter
 import { isPartitioned } from "../../core/partitions/detect.ts";
 import type { Log, Storage } from "../../core/ports.ts";
 import { valueAt } from "../../core/rows/walk.ts";
-import { restoreMark } from "../../core/store/lineage.ts";
+import { restoreMark } from "../../core/history/lineage.ts";
 import type { StoreOptions } from "../../core/store/store.ts";
 import { createSystemRandom } from "../../runtime/random.ts";
 import { featuresOf } from "../../storage/folder.ts";

@@ -41,7 +41,7 @@ export class WholeStates {
       const before = election.serving;
       const held = before !== undefined && input.type === "message" ? stateOf(replica) : undefined;
       const isUndoing = election.role(now.monotonicMs) === "candidate" && replica.store.history?.isTorn === true;
-      const needsRoom = replica.primary!.oneHistory?.needsRoom === true;
+      const needsRoom = replica.primary!.oneHistory?.room.needsRoom === true;
       const outputs = step(input, now);
       this.#checkVoter(replica);
       if (needsRoom && replica.store.history!.point === undefined) this.#world.coverage.count("released");

@@ -12,7 +12,7 @@ import type { Message } from "../../core/wire/message.ts";
 import { DOUBT, keyToBytes } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
-import { doubtRow } from "../../core/store/history.ts";
+import { doubtRow } from "../../core/history/history.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createKv, type NodeKv } from "../../cluster/kv/kv.ts";
 import { partitionedStores } from "../../cluster/kv/kv-stores.ts";
@@ -32,6 +32,7 @@ import type { DiskFate, PlannedNode } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import { AddressAliases, machineAt } from "./address-aliases.ts";
 import type { Observer } from "../checks/store-observer.ts";
+import { withoutHistory } from "../primary/version-0-6.ts";
 import { openRingData } from "../ring/ring-data.ts";
 import { openSingleStore, type NodeData } from "./node-data.ts";
 import { SIM_POLICIES } from "../checks/merging.ts";
@@ -46,6 +47,8 @@ export interface RunningNode {
   readonly view: Observer;
   readonly clock: NodeClock;
   readonly readiness: ReturnType<typeof watchReadiness>;
+  /** Applied to each message that it sends or receives. */
+  readonly asKnown: (message: Message) => Message;
   /** Reverse polling; only present in plans with one-way links. */
   readonly reversePolling: ReversePolling | undefined;
 }
@@ -402,8 +405,8 @@ export class Machine implements Receiver {
     this.whenAwake(() => {
       const running = this.#running;
       if (running === undefined) return;
-      receiveMessage(running, this.#spelling.senderOf(from, message, this.#world.addresses), message, (answer) => {
-        if (answer !== undefined && running === this.#running) reply(answer);
+      receiveMessage(running, this.#spelling.senderOf(from, message, this.#world.addresses), running.asKnown(message), (answer) => {
+        if (answer !== undefined && running === this.#running) reply(running.asKnown(answer));
       });
     });
     return true;
@@ -465,9 +468,11 @@ export class Machine implements Receiver {
     const reversePolling = this.#network.hasOneWayLinks
       ? createReversePolls({ machine: this, network: this.#network, transport, replica, node: () => node, later: timing.later })
       : undefined;
+    const isOlder = this.#world.events.nowMs < (this.#world.plan.primary?.olderUntilMs ?? 0);
+    const asKnown = (message: Message): Message => (isOlder ? withoutHistory(message) : message);
     const send = (to: string, message: Message): void => {
       if (generation === this.#generation) this.#network.checkDurable(this.name, message);
-      (reversePolling ?? transport).send(to, message);
+      (reversePolling ?? transport).send(to, asKnown(message));
     };
     const node: Node = new Node(
       { replica, storage, clock, saveVoterRecord: (record) => this.#saveVoterRecord(record), ...timing },
@@ -489,7 +494,7 @@ export class Machine implements Receiver {
     );
     const stores = partitions && partitionedStores(partitions);
     const kv: NodeKv = createKv({ node, storage, stores, clock, name, address: name, keepsValuesWhole: true });
-    this.#running = { node, kv, view, reversePolling, clock, readiness };
+    this.#running = { node, kv, view, reversePolling, clock, readiness, asKnown };
     if (lostSomething) this.#world.recomputeFates();
     this.#world.log(() => `${name} runs, with ${count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
     this.checkStore();
@@ -498,7 +503,7 @@ export class Machine implements Receiver {
   #voterOptions(): VoterOptions | undefined {
     const names = this.#world.plan.primary?.voters?.findLast(({ fromMs }) => fromMs <= this.#world.events.nowMs)?.names;
     if (names !== undefined && this.remembered === undefined) this.voterRecord ??= blankRecord(names);
-    return names && { names, record: this.voterRecord, isOlder: this.#world.events.nowMs < (this.#world.plan.primary?.olderUntilMs ?? 0) };
+    return names && { names, record: this.voterRecord };
   }
 
   #saveVoterRecord(record: VoterRecord): Promise<void> {

@@ -3,6 +3,8 @@ import { strangerText, type VoterStatus } from "../../core/interface/voters.ts";
 import { listed, sentence } from "../format.ts";
 import { nameOf, type Cluster, type PrimaryReport, type VotersReport } from "../status.ts";
 
+export { strangerText };
+
 export interface Finding {
   readonly what: string;
   readonly isBad: boolean;

@@ -1,10 +1,10 @@
 /** With one history, a repair alone does not admit a voter: pushes may overtake it, and leave the copy without a point. */
 import test from "ava";
 import type { Self } from "../../../lib/cluster/membership/pinger.ts";
-import { Admissions } from "../../../lib/cluster/primary/admissions.ts";
+import { Admissions } from "../../../lib/cluster/primary/voters/admissions.ts";
 import type { LeaderState } from "../../../lib/cluster/primary/leader-state.ts";
 import type { ElectionPeer } from "../../../lib/cluster/primary/peer.ts";
-import { Voters } from "../../../lib/cluster/primary/voters.ts";
+import { Voters } from "../../../lib/cluster/primary/voters/voters.ts";
 import type { Pusher } from "../../../lib/cluster/push/pusher.ts";
 import { blankRecord, listOf } from "../../../lib/core/interface/voters.ts";
 

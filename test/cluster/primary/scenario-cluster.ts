@@ -9,10 +9,11 @@ import { FAILOVER_MS } from "../../../lib/core/interface/primary.ts";
 import { blankRecord, type VoterRecord } from "../../../lib/core/interface/voters.ts";
 import type { Clock, StorageBatch, StorageChange } from "../../../lib/core/ports.ts";
 import { valueAt } from "../../../lib/core/rows/walk.ts";
-import { restoreMark } from "../../../lib/core/store/lineage.ts";
+import { restoreMark } from "../../../lib/core/history/lineage.ts";
 import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { Events } from "../../../lib/sim/events.ts";
+import { withoutHistory } from "../../../lib/sim/primary/version-0-6.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createRandom, START_MS } from "../../support/deterministic.ts";
 import { openTestStore } from "../../support/stores.ts";
@@ -51,6 +52,7 @@ export interface Cut {
 export interface Observer {
   onMessage(from: string, to: string, message: Message): void;
   onEvent(machine: Machine, event: ReplicaEvent): void;
+  onBrokenInvariant?(machine: Machine, error: Error): void;
   /** Changes a message as a transport would. `sent` still has the fields that no frame carries. */
   carry?(from: string, to: string, sent: Message): Message;
 }
@@ -74,7 +76,7 @@ export class ScenarioCluster {
   }
 
   async start(machine: Machine): Promise<void> {
-    const { address, name, voters, failoverMs, isOlder, limits } = machine;
+    const { address, name, voters, failoverMs, limits } = machine;
     const random = createRandom(++this.#starts);
     if (voters !== undefined && !machine.hasRun) {
       if (machine.storage.get(META) !== undefined) await machine.storage.write([restoreMark(createRandom(-this.#starts))]);
@@ -99,13 +101,14 @@ export class ScenarioCluster {
     const own = { name, address, id: address.padEnd(8), peers: [...this.machines.keys()], cluster: "scenario", jitterMs: 0 };
     const modes = {
       primary: { name: "mymaster", failoverMs },
-      voters: voters && { names: voters, record: machine.record, isOlder },
+      voters: voters && { names: voters, record: machine.record },
     };
     const replica = new Replica(store, { ...REPLICA_DEFAULTS, ...limits, ...own, ...modes }, random, clock.now());
     const transport = { send: (to: string, message: Message) => this.#send(address, to, message, true) };
     const saveVoterRecord = (record: VoterRecord) => synced().then(() => void (machine.record = record));
-    const onFailure = (error: Error): never => {
-      throw error;
+    const onFailure = (error: Error): void => {
+      if (!error.message.startsWith("broken invariant") || this.#observer.onBrokenInvariant === undefined) throw error;
+      this.#observer.onBrokenInvariant(machine, error);
     };
     const node: Node = new Node(
       { replica, storage, clock, later, saveVoterRecord },
@@ -120,7 +123,8 @@ export class ScenarioCluster {
   }
 
   #send(from: string, to: string, message: Message, isRequest: boolean): void {
-    const [sender, frame] = [this.machine(from).process, decodeFrame(encodeFrame(message))];
+    const sender = this.machine(from).process;
+    const frame = decodeFrame(encodeFrame(message));
     if (!frame.ok) throw new Error(frame.problem);
     this.events.after(1, () => {
       const sideOf = ({ sides }: Cut, address: string): number => sides.findIndex((side) => side.includes(address));
@@ -132,7 +136,8 @@ export class ScenarioCluster {
       if (cut !== undefined || receiver === undefined) return;
       this.#observer.onMessage(from, to, frame.message);
       const carried = this.#observer.carry?.(from, to, message) ?? frame.message;
-      receiver.node.receive(from, carried, (reply) => reply && this.#send(to, from, reply, false));
+      const hasOlder = [from, to].some((address) => this.machine(address).isOlder === true);
+      receiver.node.receive(from, hasOlder ? withoutHistory(carried) : carried, (reply) => reply && this.#send(to, from, reply, false));
     });
   }
 }

@@ -8,7 +8,7 @@ import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
 import { runConfirmed } from "../../../lib/core/routing/confirmed.ts";
-import { doubtRow } from "../../../lib/core/store/history.ts";
+import { doubtRow } from "../../../lib/core/history/history.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import type { Claim } from "../../../lib/core/wire/heartbeat.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
@@ -152,6 +152,11 @@ class Player {
     if (event.kind === "leave-ended") this.#say(`${address} ${event.result === "left" ? "has left" : `stays: ${event.result}`}`);
     if (event.kind === "voter-admitted") this.#say(`${address} counts`);
     if (event.kind === "voter-suspended") this.#say(`${address} no longer counts: ${event.why}`);
+  }
+
+  onBrokenInvariant({ address }: Machine, { message }: Error): void {
+    this.#say(`${address} stops: ${message}`);
+    this.violation = "broken-invariant";
   }
 
   #start(machine: Machine, flags: ReadonlyMap<string, string | undefined>): Promise<void> {

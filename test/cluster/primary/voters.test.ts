@@ -4,7 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import type { Self } from "../../../lib/cluster/membership/pinger.ts";
 import type { ElectionPeer } from "../../../lib/cluster/primary/peer.ts";
-import { Voters } from "../../../lib/cluster/primary/voters.ts";
+import { Voters } from "../../../lib/cluster/primary/voters/voters.ts";
 import { blankRecord, type VoterList } from "../../../lib/core/interface/voters.ts";
 import type { VoterState } from "../../../lib/core/wire/voter-state.ts";
 import { holds } from "../../support/property.ts";

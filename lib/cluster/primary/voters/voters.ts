@@ -1,9 +1,10 @@
-/** The list of voters as this node knows it, and the quorum that follows from it. VOTERS.md gives the rules and their reasons. */
-import { epochOf, listOf, type VoterEvent, type VoterList, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
-import type { Claim } from "../../core/wire/heartbeat.ts";
-import type { VoterState } from "../../core/wire/voter-state.ts";
-import type { Self } from "../membership/pinger.ts";
-import type { ElectionPeer } from "./peer.ts";
+/** The list of voters as this node knows it, and the quorum that follows from it. ../VOTERS.md gives the rules and their reasons. */
+import { epochOf, listOf, type VoterEvent, type VoterList, type VoterOptions, type VoterRecord } from "../../../core/interface/voters.ts";
+import { invariant, known } from "../../../core/history/invariant.ts";
+import type { Claim } from "../../../core/wire/heartbeat.ts";
+import type { VoterState } from "../../../core/wire/voter-state.ts";
+import type { Self } from "../../membership/pinger.ts";
+import type { ElectionPeer } from "../peer.ts";
 
 export class Voters {
   /** The list that this node was started with, sorted. */
@@ -45,6 +46,10 @@ export class Voters {
     return Math.floor(this.names.length / 2) + 1;
   }
 
+  get #heldList(): VoterList {
+    return known(this.list, "only a node with a list of voters counts votes and epochs");
+  }
+
   /** Whether this node's own list has yet to take effect. */
   get isPending(): boolean {
     return !this.isInEffect || !sameNames(this.names, this.wanted);
@@ -63,6 +68,10 @@ export class Voters {
 
   takeEvents(): VoterEvent[] {
     return this.#events.splice(0);
+  }
+
+  isListed({ voter }: ElectionPeer): boolean {
+    return voter !== undefined && this.names.includes(voter.name);
   }
 
   /** Whether the peer holds the newest epoch of its name. */
@@ -84,7 +93,7 @@ export class Voters {
   agreedValue(own: number, peers: readonly ElectionPeer[], valueOf: (peer: ElectionPeer) => number): number {
     const votes: number[] = [];
     let ofAll = Infinity;
-    for (const { name } of this.list!.seats) {
+    for (const { name } of this.#heldList.seats) {
       let value = name === this.#self.name ? own : -Infinity;
       let vote = this.counts ? value : -Infinity;
       for (const peer of peers) {
@@ -106,7 +115,7 @@ export class Voters {
 
   /** Whether the voters that count among these peers and this node are a majority. */
   isMajority(peers: readonly ElectionPeer[]): boolean {
-    const counted = peers.flatMap((peer) => (this.isCounted(peer) ? peer.voter!.name : []));
+    const counted = peers.filter((peer) => this.isCounted(peer)).map(({ voter }) => voter?.name);
     return this.names.filter((name) => counted.includes(name) || (name === this.#self.name && this.counts)).length >= this.majority;
   }
 
@@ -130,9 +139,9 @@ export class Voters {
     if (theirs === undefined || theirs.term === 0) return;
     const order = this.list === undefined ? 1 : compareLists(theirs, this.list);
     // A primary that crashed as it began the history may have missed a later list.
-    if (order > 0 || (hasOneHistory && !this.hasOneHistory)) this.#replace(order > 0 ? theirs : this.list!, hasOneHistory);
+    if (order > 0 || (hasOneHistory && !this.hasOneHistory)) this.#replace(order > 0 ? theirs : this.#heldList, hasOneHistory);
     if (order < 0) return;
-    for (const { name, epoch } of theirs.seats) if (epoch > epochOf(this.list, name)!) this.#setEpoch(name, epoch);
+    for (const { name, epoch } of theirs.seats) if (epoch > (epochOf(this.list, name) ?? Infinity)) this.#setEpoch(name, epoch);
     const own = admissions.find(({ instance, losses }) => instance === this.#self.instance && losses === this.losses);
     if (own !== undefined) this.admit(own.epoch);
   }
@@ -144,7 +153,7 @@ export class Voters {
 
   /** The primary voids the votes that were given under this name so far. Returns the new epoch. */
   raiseEpoch(name: string): number {
-    const epoch = epochOf(this.list, name)! + 1;
+    const epoch = known(epochOf(this.list, name), "only a listed name has an epoch") + 1;
     this.#setEpoch(name, epoch);
     return epoch;
   }
@@ -179,7 +188,8 @@ export class Voters {
   }
 
   #setEpoch(name: string, epoch: number): void {
-    const list = this.list!;
+    const list = this.#heldList;
+    invariant(epoch > (epochOf(list, name) ?? Infinity), "an epoch only grows");
     this.list = { ...list, seats: list.seats.map((seat) => (seat.name === name ? { name, epoch } : seat)) };
     this.revision++;
     if (name === this.#self.name) this.suspend("another process has run under its name, or it needs room to catch up");
@@ -196,6 +206,7 @@ function sameNames(a: readonly string[], b: readonly string[]): boolean {
 
 /** Two lists of one term come only from clusters that were founded apart. All nodes then choose the same one. */
 function compareLists(a: VoterList, b: VoterList): number {
-  const [ours, theirs] = [namesOf(a).join(), namesOf(b).join()];
+  const ours = namesOf(a).join();
+  const theirs = namesOf(b).join();
   return a.term - b.term || Number(ours > theirs) - Number(ours < theirs);
 }

@@ -5,7 +5,7 @@ import type { StorageReader } from "../ports.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
 import { valueAt } from "../rows/walk.ts";
 import type { History } from "./history.ts";
-import type { Store } from "./store.ts";
+import type { Store } from "../store/store.ts";
 
 const STEP_ENTRIES = 1_024;
 

@@ -1,11 +1,11 @@
 /** The primary's changes of the voters: it puts a new list into effect, and admits the voters that are new or have lost data. */
-import { epochOf } from "../../core/interface/voters.ts";
-import { comparePoints, isUnder } from "../../core/wire/point.ts";
-import type { Admission } from "../../core/wire/voter-state.ts";
-import type { Self } from "../membership/pinger.ts";
-import type { Pusher } from "../push/pusher.ts";
-import type { LeaderState } from "./leader-state.ts";
-import type { ElectionPeer } from "./peer.ts";
+import { epochOf } from "../../../core/interface/voters.ts";
+import { comparePoints, isUnder } from "../../../core/wire/point.ts";
+import type { Admission } from "../../../core/wire/voter-state.ts";
+import type { Self } from "../../membership/pinger.ts";
+import type { Pusher } from "../../push/pusher.ts";
+import type { LeaderState } from "../leader-state.ts";
+import { isVoting, type ElectionPeer, type Voting } from "../peer.ts";
 import type { Voters } from "./voters.ts";
 
 /** `position`: the end of the log when it began. An earlier process under that name may have confirmed all of it. */
@@ -31,9 +31,9 @@ export class Admissions {
   }
 
   review(peers: readonly ElectionPeer[], nowMs: number): void {
-    const followers = peers.filter((peer) => this.#leader.isFollowing(peer, nowMs));
+    const followers = peers.filter(isVoting).filter((peer) => this.#leader.isFollowing(peer, nowMs));
     if (this.#voters.isPending && this.areVotersReady(peers, nowMs)) this.#changeList(nowMs);
-    this.released = followers.flatMap((peer) => (this.#release(peer, followers) ? peer.state!.instance : []));
+    this.released = followers.flatMap((peer) => (this.#release(peer, followers) ? peer.state.instance : []));
     this.granted = this.#voters.isInEffect ? this.#voters.names.flatMap((name) => this.#admit(name, followers, nowMs) ?? []) : [];
   }
 
@@ -42,10 +42,11 @@ export class Admissions {
    * that list can miss a change.
    */
   areVotersReady(peers: readonly ElectionPeer[], nowMs: number): boolean {
-    const [voters, leader, own] = [this.#voters, this.#leader, this.#self.name];
-    const isListed = (peer: ElectionPeer): boolean => voters.hasSameList(peer) && voters.wanted.includes(peer.voter!.name);
-    const ready = peers.filter((peer) => isListed(peer) && leader.confirmedBy(peer, nowMs) >= 0);
-    if (!voters.wanted.every((name) => name === own || ready.some(({ voter }) => voter!.name === name))) return false;
+    const voters = this.#voters;
+    const own = this.#self.name;
+    const isListed = (peer: Voting): boolean => voters.hasSameList(peer) && voters.wanted.includes(peer.voter.name);
+    const ready = peers.filter(isVoting).filter((peer) => isListed(peer) && this.#leader.confirmedBy(peer, nowMs) >= 0);
+    if (!voters.wanted.every((name) => name === own || ready.some(({ voter }) => voter.name === name))) return false;
     return !voters.isInEffect || voters.isQuorum(ready, voters.wanted.includes(own));
   }
 
@@ -56,9 +57,9 @@ export class Admissions {
   }
 
   /** Returns the admission of a follower, once it has caught up and a quorum has stored its epoch. */
-  #admit(name: string, followers: readonly ElectionPeer[], nowMs: number): Admission | undefined {
+  #admit(name: string, followers: readonly Voting[], nowMs: number): Admission | undefined {
     const voters = this.#voters;
-    const named = followers.filter(({ voter }) => voter?.name === name);
+    const named = followers.filter(({ voter }) => voter.name === name);
     if (name === this.#self.name) {
       const own = voters.counts ? undefined : this.#begin(name, this.#self.instance, voters.losses);
       if (own !== undefined && this.#isStored(name, followers)) voters.admit(own.epoch);
@@ -66,7 +67,7 @@ export class Admissions {
     }
     const [peer] = named;
     if (peer === undefined || named.some((one) => voters.isCounted(one))) return undefined;
-    const admission = this.#begin(name, peer.state!.instance, peer.voter!.losses, peer);
+    const admission = this.#begin(name, peer.state.instance, peer.voter.losses, peer);
     const hasCaughtUp = this.#leader.confirmedBy(peer, nowMs) >= 0 && this.#hasPointFor(peer, admission);
     return hasCaughtUp && this.#isStored(name, followers) ? admission : undefined;
   }
@@ -75,11 +76,11 @@ export class Admissions {
    * A voter whose undo rows leave no room to catch up is treated like a replaced disk. Returns true once it may drop its point: a quorum
    * knows that it does not count, and a majority has that point or a later one without it.
    */
-  #release(peer: ElectionPeer, followers: readonly ElectionPeer[]): boolean {
+  #release(peer: Voting, followers: readonly Voting[]): boolean {
     if (peer.copy?.needsRoom !== true) return false;
-    const { name, losses } = peer.voter!;
-    const { instance } = peer.state!;
-    const others = followers.filter((other) => other.voter?.name !== name && comparePoints(other.point, peer.point) >= 0);
+    const { name, losses } = peer.voter;
+    const { instance } = peer.state;
+    const others = followers.filter((other) => other.voter.name !== name && comparePoints(other.point, peer.point) >= 0);
     if (!this.#voters.isMajority(others)) return false;
     if (this.#voters.isCounted(peer)) {
       this.#begun.delete(name);
@@ -102,7 +103,7 @@ export class Admissions {
     return admission;
   }
 
-  #isStored(name: string, followers: readonly ElectionPeer[]): boolean {
-    return this.#voters.isQuorum(followers.filter(({ voter }) => this.#voters.agrees(voter?.list, name)));
+  #isStored(name: string, followers: readonly Voting[]): boolean {
+    return this.#voters.isQuorum(followers.filter(({ voter }) => this.#voters.agrees(voter.list, name)));
   }
 }

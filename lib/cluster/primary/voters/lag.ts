@@ -1,5 +1,5 @@
 /** Tells a follower that keeps up with its primary from one that only counts. A copy has the point of a moment ago, or it is behind. */
-import { comparePoints, type Point } from "../../core/wire/point.ts";
+import { comparePoints, type Point } from "../../../core/wire/point.ts";
 
 export class Lag {
   /** The next point that the copy must reach, and when the primary had it. */

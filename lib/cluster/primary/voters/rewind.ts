@@ -1,19 +1,27 @@
 /**
  * The end of a follower's repair from its primary. Where Raft truncates the log, this discards the writes that the primary lacks, and
  * forgets that they had replaced other values. The next repair fetches those values again.
+ *
+ *     before      the dots that this copy had seen when the repair began
+ *     theirs      those that the primary had seen at the last page, which is later
+ *     discarded   before − theirs: the writes that the primary lacks
+ *     replaced    the values that the primary holds, and that one of those writes had removed here
+ *
+ * Invariant: a dot that the primary has seen is never discarded. The primary holds every acknowledged write, so none of them is.
  */
-import { siblingsIn } from "../../core/data/codec.ts";
-import { Context } from "../../core/data/context.ts";
-import { dotOfKey, includesDot, type Dot, type Incarnation } from "../../core/data/dot.ts";
-import { dotsOf } from "../../core/data/entry.ts";
-import { dotAtEnd, indexAt, type EntryKey } from "../../core/data/layout.ts";
-import { nameOfEntry } from "../../core/data/reserved-keys.ts";
-import type { VoterEvent } from "../../core/interface/voters.ts";
-import type { MergeOutcome } from "../../core/store/change.ts";
-import type { Store } from "../../core/store/store.ts";
-import { PeerFault } from "../../core/wire/fault.ts";
-import type { RepairAnswer, WireEntry } from "../../core/wire/message.ts";
-import type { Mirror, RewindSteps } from "../repair/pull.ts";
+import { siblingsIn } from "../../../core/data/codec.ts";
+import { Context } from "../../../core/data/context.ts";
+import { dotOfKey, includesDot, type Dot, type Incarnation } from "../../../core/data/dot.ts";
+import { dotsOf } from "../../../core/data/entry.ts";
+import { dotAtEnd, indexAt, type EntryKey } from "../../../core/data/layout.ts";
+import { nameOfEntry } from "../../../core/data/reserved-keys.ts";
+import type { VoterEvent } from "../../../core/interface/voters.ts";
+import type { MergeOutcome } from "../../../core/store/change.ts";
+import { invariant } from "../../../core/history/invariant.ts";
+import type { Store } from "../../../core/store/store.ts";
+import { PeerFault } from "../../../core/wire/fault.ts";
+import type { RepairAnswer, WireEntry } from "../../../core/wire/message.ts";
+import type { Mirror, RewindSteps } from "../../repair/pull.ts";
 
 const KEYS_NAMED_MAX = 5;
 
@@ -40,14 +48,16 @@ export class Rewind implements Mirror {
   }
 
   #onRemoved({ incarnation, counter }: Dot): void {
-    if (!this.#removedSince.has(incarnation)) this.#removedSince.set(incarnation, []);
-    this.#removedSince.get(incarnation)!.push(counter);
+    const counters = this.#removedSince.get(incarnation);
+    if (counters === undefined) this.#removedSince.set(incarnation, [counter]);
+    else counters.push(counter);
   }
 
   /** Writes from outside the primary's history may have been acknowledged, so a copy that has any is left as it is. */
   checkPage({ extras }: RepairAnswer, theirs: Context): void {
     const { lineage } = this.#store;
-    const { history } = extras!.point!;
+    const history = extras?.point?.history;
+    if (history === undefined) throw new PeerFault("context", "its page names no point");
     if (lineage.id !== history && !theirs.covers(this.#store.context))
       throw new PeerFault(
         "context",
@@ -72,10 +82,11 @@ export class Rewind implements Mirror {
     const discarded = this.#before.minus(theirs);
     const replaced = Context.of(onlyTheirs.filter((dot) => this.#before.has(dot)));
     for (const [incarnation, counters] of this.#removedSince) for (const counter of counters) replaced.remove({ incarnation, counter });
-    return discarded.isEmpty && replaced.isEmpty ? undefined : this.#steps(discarded, replaced);
+    return discarded.isEmpty && replaced.isEmpty ? undefined : this.#steps(discarded, replaced, theirs);
   }
 
-  *#steps(discarded: Context, replaced: Context): RewindSteps {
+  *#steps(discarded: Context, replaced: Context, theirs: Context): RewindSteps {
+    invariant(discarded.minus(theirs).dotCount() === discarded.dotCount(), "a rewind discards no write that the primary has");
     for (const { dot, key } of this.#store.recentDeletions) if (discarded.has(dot)) this.#name(key);
     this.#store.forgetDots(replaced);
     for (const dots of this.#liveDotsIn(discarded)) {

@@ -1,6 +1,6 @@
 /** Describes the voters for operators. */
-import { strangerText, type VotersStatus, type VoterStatus } from "../../core/interface/voters.ts";
-import type { ElectionPeer } from "./peer.ts";
+import { strangerText, type VotersStatus, type VoterStatus } from "../../../core/interface/voters.ts";
+import type { ElectionPeer } from "../peer.ts";
 import type { Voters } from "./voters.ts";
 
 export interface VotersView {

@@ -1,26 +1,36 @@
 /**
  * Lets data flow one way, as Raft's AppendEntries does: from the primary whose claim this node has accepted. The primary's messages carry
- * its points, and a follower confirms by storing them. VOTERS.md gives the rules. They apply once the list of voters says so.
+ * its points, and a follower confirms by storing them. ../VOTERS.md gives the rules. They apply once the list of voters says so.
  */
-import { clearingKeysIn, CollectionWriter } from "../../core/collections/writer.ts";
-import type { Output } from "../../core/interface/output.ts";
-import type { Now, Random } from "../../core/ports.ts";
-import { isNearlyFull, REFUSED_AS_FULL } from "../../core/rows/disk-space.ts";
-import type { History } from "../../core/store/history.ts";
-import type { Extras } from "../../core/wire/extras.ts";
-import { sameClaim, type Claim } from "../../core/wire/heartbeat.ts";
-import type { Message, Push, RepairAnswer } from "../../core/wire/message.ts";
-import { comparePoints, isUnder, type Point } from "../../core/wire/point.ts";
-import type { Mirror } from "../repair/pull.ts";
-import type { RepairSources } from "../repair/puller.ts";
-import type { PushRights } from "../push/pusher.ts";
-import type { Election, ElectionDeps } from "./election.ts";
-import type { LeaderState } from "./leader-state.ts";
+import { clearingKeysIn, CollectionWriter } from "../../../core/collections/writer.ts";
+import type { Output } from "../../../core/interface/output.ts";
+import type { Now, Random } from "../../../core/ports.ts";
+import type { History } from "../../../core/history/history.ts";
+import { invariant, known } from "../../../core/history/invariant.ts";
+import type { Extras } from "../../../core/wire/extras.ts";
+import { sameClaim, type Claim } from "../../../core/wire/heartbeat.ts";
+import type { Message, Push, RepairAnswer } from "../../../core/wire/message.ts";
+import { comparePoints, isUnder, type Point } from "../../../core/wire/point.ts";
+import type { Mirror } from "../../repair/pull.ts";
+import type { RepairSources } from "../../repair/puller.ts";
+import type { PushRights } from "../../push/pusher.ts";
+import type { ElectionDeps } from "../election-rules.ts";
+import type { Election } from "../election.ts";
+import type { LeaderState } from "../leader-state.ts";
 import { Rewind } from "./rewind.ts";
+import { Room } from "./room.ts";
+import type { Voters } from "./voters.ts";
+
+/** Whether the copy may handle a push or a page. A refusal has its own outputs, which may be none. */
+export type Screening = { readonly is: "passed" } | { readonly is: "refused"; readonly outputs: Output[] };
+
+const PASSED: Screening = { is: "passed" };
 
 export class OneHistory implements RepairSources, PushRights {
   discardedWrites = 0;
+  readonly room: Room;
   readonly #election: Election;
+  readonly #voters: Voters;
   readonly #deps: ElectionDeps;
   readonly #random: Random;
   /** The term of office whose points the store makes. */
@@ -31,17 +41,22 @@ export class OneHistory implements RepairSources, PushRights {
   #offered: Point | undefined;
   /** A point that a primary has had after this process began. A copy that reaches it has all that it may have confirmed. */
   #endOfDoubt: Point | undefined;
-  /** The copy has refused a value for lack of space while it had this point. `isFull`: no space has been freed since. */
-  #refusal: { readonly point: Point | undefined; isFull: boolean } | undefined;
   readonly #events: Output[] = [];
 
-  constructor(election: Election, deps: ElectionDeps, random: Random) {
+  constructor(election: Election, voters: Voters, deps: ElectionDeps, random: Random) {
+    this.room = new Room(deps.copy.store);
     this.#election = election;
+    this.#voters = voters;
     this.#deps = deps;
     this.#random = random;
-    if (election.voters?.hasOneHistory !== true) return;
+    if (!voters.hasOneHistory) return;
     const history = this.#begin();
-    if (election.voters.counts && history.point === undefined) election.voters.suspend("its data has no point");
+    if (voters.counts && history.point === undefined) voters.suspend("its data has no point");
+  }
+
+  /** Until then, pushes and repairs are free. */
+  get hasBegun(): boolean {
+    return this.#history !== undefined;
   }
 
   get #history(): History | undefined {
@@ -60,40 +75,33 @@ export class OneHistory implements RepairSources, PushRights {
     return this.#upstream === undefined || !isUnder(this.#history.point, this.#election.claim);
   }
 
-  /** It has refused a value for lack of space, and has not caught up since. */
-  get lacksSpace(): boolean {
-    return this.#refusal !== undefined;
-  }
-
-  /** See `CopyReport`. */
-  get needsRoom(): boolean {
-    return this.lacksSpace && this.#history?.isTorn === true;
-  }
-
   get mayPush(): boolean {
     return this.#election.serving !== undefined;
   }
 
   extrasOf(isComplete: boolean): Extras {
-    return { claim: this.#election.claim, history: this.#history!.id, point: isComplete ? this.#history!.point : undefined };
+    const history = known(this.#history, "only a copy with a history pushes points");
+    return { claim: this.#election.claim, history: history.id, point: isComplete ? history.point : undefined };
   }
 
   /** The pages of a candidate have no point, so a repair from it would only wait for its timeout. */
   mayRepairFrom(peer: string): boolean {
-    if (this.#election.isMerging) return this.#election.mergesFrom(peer);
-    return peer === this.#upstream && this.#election.followed!.state?.role === "primary";
+    const { merge, followed } = this.#election;
+    // A merge takes the data of those who have voted for it, and so none of a stranger.
+    if (merge !== undefined) return merge.isSource(peer);
+    return peer === this.#upstream && followed?.state?.role === "primary";
   }
 
   /** A primary holds all acknowledged writes of its history. */
   isCoveredBy(peer: string): boolean {
     const point = this.#election.followed?.point;
-    return peer === this.#upstream && isUnder(point, this.#election.claim) && point.history === this.#history!.id;
+    return peer === this.#upstream && isUnder(point, this.#election.claim) && point.history === this.#history?.id;
   }
 
   beginRepair(): Mirror | undefined {
     const { copy, stepEntriesMax } = this.#deps;
     this.#repairClaim = this.#election.claim;
-    if (this.#election.isMerging) return undefined;
+    if (this.#election.merge !== undefined) return undefined;
     return new Rewind(copy.store, stepEntriesMax, (event) => {
       this.discardedWrites += event.writes;
       this.#events.push({ type: "event", event });
@@ -102,26 +110,27 @@ export class OneHistory implements RepairSources, PushRights {
 
   /** Brings the store and the repairs in line with the role. Call this around each decision of the election. */
   review(now: Now): Output[] {
-    const { serving, voters, claim } = this.#election;
+    const { serving, merge, claim } = this.#election;
     const { puller } = this.#deps.copy;
-    if (voters?.hasOneHistory !== true) return [];
+    if (!this.#voters.hasOneHistory) return [];
     const history = this.#history ?? this.#begin();
-    history.isMerging = this.#election.isMerging;
+    history.isMerging = merge !== undefined;
     if (serving !== this.#leader) this.#changeLeader(history, serving);
     const isOutdated = puller.activePeer !== undefined && (claim !== this.#repairClaim || !this.mayRepairFrom(puller.activePeer));
     return isOutdated ? this.#election.observe(puller.abandon(now)) : this.#makeRoom(history, now);
   }
 
-  /** Returns undefined if the copy may handle the message. */
-  refuse(from: string, message: Push | RepairAnswer, now: Now): Output[] | undefined {
-    if (this.#history === undefined) return undefined;
-    return message.kind === "push" ? this.#refusePush(from, message, now) : this.#refuseAnswer(message, now);
+  screen(from: string, message: Push | RepairAnswer, now: Now): Screening {
+    if (!this.hasBegun) return PASSED;
+    return message.kind === "push" ? this.#screenPush(from, message, now) : this.#screenPage(message, now);
   }
 
   /** Call this after each step. `message`: its input, if that is one. */
   afterStep(from: string, message: Message | undefined, outputs: readonly Output[], now: Now): Output[] {
-    const [history, { claim }, point] = [this.#history, this.#election, message?.extras?.point];
+    const history = this.#history;
     if (history === undefined) return [];
+    const { claim } = this.#election;
+    const point = message?.extras?.point;
     history.sweepSome();
     const events = this.#events.splice(0);
     if (this.#upstream === undefined) return events;
@@ -130,8 +139,8 @@ export class OneHistory implements RepairSources, PushRights {
     if (isOffered && comparePoints(point, this.#offered) > 0) this.#offered = point;
     if (isUnder(this.#offered, claim)) history.take(this.#offered);
     this.#reviewDoubt(history);
-    this.#reviewRefusal(history, outputs);
-    const hasDiverged = isOffered && message!.kind === "push" && comparePoints(point, history.point) > 0;
+    this.room.afterStep(history, outputs);
+    const hasDiverged = isOffered && message?.kind === "push" && comparePoints(point, history.point) > 0;
     return hasDiverged ? [...events, ...this.#repair(from, now)] : events;
   }
 
@@ -144,8 +153,7 @@ export class OneHistory implements RepairSources, PushRights {
   }
 
   #begin(): History {
-    const { store, puller, pusher } = this.#deps.copy;
-    puller.sources = pusher.rights = this;
+    const { store } = this.#deps.copy;
     const history = store.keepHistory();
     // Version 0.7.0 takes points without removing the mark of a restore.
     if (history.point !== undefined) store.lineage.join(history.point.history);
@@ -163,30 +171,21 @@ export class OneHistory implements RepairSources, PushRights {
     if (this.#endOfDoubt !== undefined && comparePoints(history.point, this.#endOfDoubt) >= 0) history.endDoubt();
   }
 
-  #reviewRefusal({ point }: History, outputs: readonly Output[]): void {
-    if (this.lacksSpace && comparePoints(point, this.#refusal?.point) > 0) this.#refusal = undefined;
-    if (outputs.some(isRefusalAsFull)) this.#refusal = { point, isFull: isNearlyFull(this.#deps.copy.store.reader) };
-  }
-
   /** Drops the point and so the undo rows, if the primary allows it. When there is space again, the repair need not wait for its backoff. */
   #makeRoom(history: History, now: Now): Output[] {
-    const { store, puller } = this.#deps.copy;
+    const { puller } = this.#deps.copy;
     const primary = this.#upstream;
-    if (this.#refusal === undefined || primary === undefined || puller.activePeer !== undefined) return [];
-    if (this.needsRoom && this.#mayDropPoint) {
-      history.dropPoint();
-      this.#refusal = { point: undefined, isFull: true };
-    }
-    if (!this.#refusal.isFull || isNearlyFull(store.reader)) return [];
-    this.#refusal.isFull = false;
+    if (!this.room.lacksSpace || primary === undefined || puller.activePeer !== undefined) return [];
+    if (this.room.needsRoom && this.#mayDropPoint) this.room.dropPoint(history);
+    if (!this.room.takeFreedSpace()) return [];
     puller.onEqual(primary);
     return this.#repair(primary, now);
   }
 
   get #mayDropPoint(): boolean {
-    const { voters, followed } = this.#election;
+    const { names, counts } = this.#voters;
     const { name, instance } = this.#deps.self;
-    return !voters!.names.includes(name) || (!voters!.counts && followed?.copy?.released.includes(instance) === true);
+    return !names.includes(name) || (!counts && this.#election.followed?.copy?.released.includes(instance) === true);
   }
 
   #changeLeader(history: History, leader: LeaderState | undefined): void {
@@ -194,24 +193,27 @@ export class OneHistory implements RepairSources, PushRights {
     history.stopLeading();
     this.#leader = leader;
     if (leader === undefined) return;
-    this.#refusal = undefined;
+    this.room.onLeading();
     // A member that did not take part in the merge may hold the last copy of an acknowledged write.
-    if (this.#election.hasMerged) this.#deps.copy.store.lineage.descend(this.#random);
+    if (this.#election.hasMerged) history.beginAnew(this.#random);
+    else invariant(history.point !== undefined, "a copy without a point leads only after a merge");
     history.lead(() => ({ term: leader.claim.term, id: leader.claim.id, position: pusher.position }));
   }
 
   /** A copy joins a history by a repair, which compares the contexts first. */
-  #refusePush(from: string, { exchange, extras }: Push, now: Now): Output[] | undefined {
+  #screenPush(from: string, { exchange, extras }: Push, now: Now): Screening {
     const isFromPrimary = from === this.#upstream && extras?.claim !== undefined && sameClaim(extras.claim, this.#election.claim);
-    if (isFromPrimary && extras.history === this.#history!.id) return undefined;
-    return [{ type: "reply", message: { kind: "push-ack", exchange, accepted: false } }, ...(isFromPrimary ? this.#repair(from, now) : [])];
+    if (isFromPrimary && extras.history === this.#history?.id) return PASSED;
+    const refusal: Output = { type: "reply", message: { kind: "push-ack", exchange, accepted: false } };
+    return { is: "refused", outputs: [refusal, ...(isFromPrimary ? this.#repair(from, now) : [])] };
   }
 
   /** A page without a point comes from a node that is not, or no longer, the primary. Or it was streamed by 0.7.0. */
-  #refuseAnswer({ exchange, extras, part }: RepairAnswer, now: Now): Output[] | undefined {
-    const isForRewind = this.#deps.copy.puller.awaits(exchange) && !this.#election.isMerging;
-    if (!isForRewind || isUnder(extras?.point, this.#election.claim)) return undefined;
-    return part?.is === "page" ? this.#deps.copy.puller.stopStreaming(now) : [];
+  #screenPage({ exchange, extras, part }: RepairAnswer, now: Now): Screening {
+    const { puller } = this.#deps.copy;
+    const isForRewind = puller.awaits(exchange) && this.#election.merge === undefined;
+    if (!isForRewind || isUnder(extras?.point, this.#election.claim)) return PASSED;
+    return { is: "refused", outputs: part?.is === "page" ? puller.stopStreaming(now) : [] };
   }
 
   #repair(primary: string, now: Now): Output[] {
@@ -219,8 +221,4 @@ export class OneHistory implements RepairSources, PushRights {
     puller.schedule(primary, true, now);
     return puller.onTick(now);
   }
-}
-
-function isRefusalAsFull(output: Output): boolean {
-  return output.type === "event" && output.event.kind === "refused" && output.event.why === REFUSED_AS_FULL;
 }

@@ -3,6 +3,11 @@
  *
  * A copy is whole while its digests equal those of its point, and otherwise torn: a cut push or a repair has brought a part of a later
  * state. The batch that leaves it torn also stores the old entries and the old context, so that it can always undo.
+ *
+ *     without-point ──take──► following ◄──stopLeading── leading
+ *           │  ▲                 │  └────────lead (whole)───►▲
+ *           │  └───dropPoint─────┘                           │
+ *           └──────────────lead, after beginAnew─────────────┘
  */
 import { ByteReader, bytesOfChars, ByteWriter, charsOfBytes } from "../data/bytes.ts";
 import { encodeSiblings, NO_RECORD, readContext, siblingsIn, writeContext } from "../data/codec.ts";
@@ -10,16 +15,17 @@ import { Context } from "../data/context.ts";
 import type { Digest } from "../data/digest.ts";
 import { dotsOf, type Siblings } from "../data/entry.ts";
 import { DOUBT, POINT, prefixEnd, UNDO, type EntryKey } from "../data/layout.ts";
-import type { StorageChange } from "../ports.ts";
+import type { Random, StorageChange } from "../ports.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 import type { Summary } from "../wire/message.ts";
 import { comparePoints, DIGEST_BYTES, readOffice, readPoint, writeOffice, writePoint, type Office, type Point } from "../wire/point.ts";
-import type { MergeOutcome } from "./change.ts";
-import type { Stamps } from "./dots-and-stamps.ts";
-import { NewKeys } from "./new-keys.ts";
+import type { MergeOutcome } from "../store/change.ts";
+import type { Stamps } from "../store/dots-and-stamps.ts";
+import { invariant, known } from "./invariant.ts";
+import { NewKeys } from "../store/new-keys.ts";
 import type { Lineage } from "./lineage.ts";
-import type { Quarantine } from "./quarantine.ts";
+import type { Quarantine } from "../store/quarantine.ts";
 
 /** The part of the store that the history needs. */
 export interface HistoryStore {
@@ -44,7 +50,8 @@ type Standing =
   | { readonly is: "leading"; readonly end: () => Pick<Point, "term" | "id" | "position"> };
 
 /** The void undo rows that one call removes: a few milliseconds. Each row counts as its value and 4 kB more. */
-const [SWEEP_BYTES, ROW_BYTES] = [4 * 1024 * 1024, 4_096];
+const SWEEP_BYTES = 4 * 1024 * 1024;
+const ROW_BYTES = 4_096;
 
 /** A row is read with its value, which may have a megabyte. */
 const SWEEP_PAGE_ROWS = 32;
@@ -106,7 +113,8 @@ export class History {
     if (standing.is !== "leading") return standing.is === "following" ? standing.point : undefined;
     const { term, id, position } = standing.end();
     const { quarantine, stamps } = this.#store;
-    return { history: this.id!, term, id, position, digest: this.#digest, lostKeys: quarantine.size, stampMs: stamps.latest.ms };
+    const history = known(this.id, "a copy that leads has a history");
+    return { history, term, id, position, digest: this.#digest, lostKeys: quarantine.size, stampMs: stamps.latest.ms };
   }
 
   get isTorn(): boolean {
@@ -129,8 +137,17 @@ export class History {
     this.#touch();
   }
 
-  /** The copy must be whole, or begin a new history. `end`: the claim, and the current end of its log. */
+  /** After a merge the copy equals no earlier point, so it begins a history of its own. */
+  beginAnew(random: Random): void {
+    this.#store.stamps.continueAfter(this.point?.stampMs ?? 0);
+    this.#store.lineage.descend(random);
+    this.#stand({ is: "without-point" });
+  }
+
+  /** `end`: the claim, and the current end of its log. */
   lead(end: () => Pick<Point, "term" | "id" | "position">): void {
+    invariant(!this.isTorn, "a torn copy never leads");
+    invariant(!this.isLeading, "a copy leads under one claim at a time");
     this.#store.stamps.continueAfter(this.point?.stampMs ?? 0);
     this.#stand({ is: "leading", end });
     if (this.#doubt !== undefined) this.endDoubt();
@@ -138,11 +155,12 @@ export class History {
 
   /** The last state that it has had as the primary stays its point. */
   stopLeading(): void {
-    if (this.isLeading) this.#standAt(this.point!);
+    if (this.isLeading) this.#standAt(known(this.point, "a copy that leads has a point"));
   }
 
   /** Takes the primary's point if it is later than this copy's, and the copy equals it. */
   take(point: Point): void {
+    invariant(!this.isLeading, "a copy that leads takes no point");
     if (comparePoints(point, this.point) <= 0 || !this.#equals(point)) return;
     this.#store.lineage.join(point.history);
     this.#standAt(point);
@@ -165,9 +183,11 @@ export class History {
     if (this.#standing.is === "following" && !this.#old.has(key)) this.#old.set(key, old);
   }
 
-  /** Call this for each batch. */
+  /** The store calls this at the end of each batch. */
   writeRows(): void {
-    const [standing, point, writer] = [this.#standing, this.point, new ByteWriter(64)];
+    const standing = this.#standing;
+    const { point } = this;
+    const writer = new ByteWriter(64);
     if (point !== undefined) writePoint(writer, point);
     if (standing.is === "following" && this.isTorn) {
       writer.fixedChars(this.#digest);
@@ -186,7 +206,7 @@ export class History {
    */
   undoSome(limit: number): MergeOutcome[] {
     const standing = this.#standing;
-    if (standing.is !== "following") return [];
+    invariant(standing.is === "following", "only a follower with a point undoes");
     const { point, context } = standing;
     this.#saveOld(point);
     const { rows, damaged, next } = readPastDamage(this.#overlay, UNDO, prefixEnd(UNDO), limit);
@@ -226,7 +246,7 @@ export class History {
   /** A copy that equals a sound primary has lost nothing. */
   #dropMarks({ lostKeys }: Point): void {
     const { quarantine } = this.#store;
-    if (lostKeys === 0 && quarantine.size > 0) for (const key of quarantine.marks(Infinity)!.keys()) quarantine.giveUp(key);
+    if (lostKeys === 0 && quarantine.size > 0) for (const key of quarantine.marks(Infinity)?.keys() ?? []) quarantine.giveUp(key);
   }
 
   /** An undo row begins with the digest of its point, so a new point voids all rows at once. */

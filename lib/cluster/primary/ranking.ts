@@ -1,8 +1,6 @@
-/** The fixed rules by which nodes choose among each other. Nodes that see the same states come to the same result. */
+/** How nodes rank each other and their claims. Nodes that see the same states come to the same result. */
 import { compareClaims, type Claim } from "../../core/wire/heartbeat.ts";
-import { comparePoints, isUnder, type Office, type Point } from "../../core/wire/point.ts";
 import { isClaimant, type Reached } from "./peer.ts";
-import type { Voters } from "./voters.ts";
 
 /**
  * How well a node is suited to take over. Any node can, because it repairs first, but that takes longer the more it lacks.
@@ -27,46 +25,8 @@ export function bestOf<T extends Contender>(contenders: readonly T[], successors
   return able.sort((a, b) => isNamed(b) - isNamed(a) || b.priority - a.priority || (a.id + a.instance < b.id + b.instance ? -1 : 1))[0];
 }
 
-/** `by-points`: with the data that it has. `by-merging`: when it has fetched that of its voters. */
-export type WayToWin = "by-points" | "by-merging" | "none";
-
-/** What a candidate's copy stands for. */
-export interface OwnCopy {
-  /** The id of its node. */
-  readonly id: string;
-  /** See `Lineage.announced`. */
-  readonly history: string | undefined;
-  readonly point: Point | undefined;
-  readonly doubt: Office | undefined;
-}
-
-/**
- * Raft's election restriction: a vote counts only if the voter's point is not later than the candidate's. A voter in doubt may have confirmed
- * more than its point, so its vote needs more proof, unless all voters take part.
- */
-export function hasWon(voters: Voters, own: OwnCopy, votes: readonly Reached[]): boolean {
-  const notAhead = votes.filter(({ point }) => comparePoints(point, own.point) <= 0);
-  const sure = notAhead.filter(({ copy }) => copy?.doubt === undefined || covers(own, copy.doubt));
-  return voters.isQuorum(sure, own.doubt === undefined) || voters.isEveryone(notAhead);
-}
-
-/** Whether the copy holds all that was acknowledged under the claim: it has a point of a later primary, or was that primary. */
-function covers({ id, point, doubt }: OwnCopy, claim: Office): boolean {
-  if (point === undefined) return false;
-  return compareClaims(point, claim) > 0 || (isUnder(point, claim) && claim.id === id && doubt === undefined);
-}
-
-/**
- * How a node with one history can win. Without a majority that counts, it needs all voters. If one of them has no point in its
- * history, no point proves that it covers all acknowledged writes, so nothing may be discarded.
- */
-export function wayToWin(voters: Voters, own: OwnCopy, reached: readonly Reached[]): WayToWin {
-  const others = reached.filter(({ voter }) => voters.names.includes(voter!.name));
-  // Only a copy with a history can tell which others are strangers.
-  if (own.history === undefined && others.some(({ history }) => history !== undefined)) return "none";
-  const lacksPoint = own.point === undefined || others.some(({ point }) => point?.history !== own.point!.history);
-  if (lacksPoint && !voters.isMajority(reached)) return voters.mayClaim(reached) ? "by-merging" : "none";
-  return own.point !== undefined && hasWon(voters, own, reached) ? "by-points" : "none";
+export function highestOf(claims: readonly Claim[]): Claim {
+  return claims.reduce((highest, claim) => (compareClaims(claim, highest) > 0 ? claim : highest));
 }
 
 /** What counts when two claims meet. A candidate has -1 followers, so that it loses to any primary. */
