@@ -25,6 +25,12 @@ export const PUSH_GONE_MAX = 65_536;
 /** Limit on the gaps in a push's context. The context may omit dots that were seen, but never adds any. */
 const PUSH_EXCEPTIONS = 16;
 
+/**
+ * With one history, a write that no push can hold travels in parts of this size. All followers merge a part at the same time, and the
+ * primary loses its role if that keeps them from their heartbeats.
+ */
+const PART_CHANGES_MAX = 1_024;
+
 const DOT_BYTES = 12;
 
 export interface LoggedChange {
@@ -85,7 +91,7 @@ export class PushLog {
   }
 
   /** Call this between write batches only. */
-  batchFrom(position: number, peer: string, options: PushOptions, until = this.end): Batch {
+  batchFrom(position: number, peer: string, options: PushOptions, until = this.#limitFrom(position)): Batch {
     const { recent, takesDeltas } = options;
     const collected = new Collected(this.#store, this.#entriesMax);
     let isShared = true;
@@ -101,6 +107,13 @@ export class PushLog {
     const context = contextFor(this.#store, whole, recent);
     const entries = takesDeltas ? withDeltas(whole, context) : whole;
     return { entries, context, end, hasDeltas: entries.some((entry, i) => entry !== whole[i]), isShared, damage: collected.damage };
+  }
+
+  #limitFrom(position: number): number {
+    const writeStartAt = (at: number): number | undefined => this.#changes[at - this.#start]?.writeStart;
+    const start = writeStartAt(position);
+    const isCut = start !== undefined && (start < position || writeStartAt(position + PUSH_ENTRIES_MAX) === start);
+    return isCut && this.#store.history !== undefined ? Math.min(this.end, position + PART_CHANGES_MAX) : this.end;
   }
 }
 

@@ -100,3 +100,14 @@ test("a change for one peer is left out for the others, and its batch is not sha
   t.deepEqual(describe(log.batchFrom(0, "c", OPTIONS)), ["l", 2, false]);
   t.deepEqual(describe(log.batchFrom(1, "c", OPTIONS)), ["l", 2, true]);
 });
+
+test("with one history, only a write that no push can hold travels in small parts", async (t) => {
+  const sizesOf = async (changes: number): Promise<number[]> => {
+    const { store, log } = await createLog();
+    store.keepHistory();
+    for (let n = 0; n < changes; n++) log.add({ key: `k${n}`, gone: [], writeStart: 0 });
+    return batchesOf(log).map(({ entries }) => entries.length);
+  };
+  t.deepEqual(await sizesOf(PUSH_ENTRIES_MAX), [PUSH_ENTRIES_MAX]);
+  t.deepEqual(await sizesOf(PUSH_ENTRIES_MAX + 1), [...Array.from({ length: 8 }, () => 1_024), 1]);
+});
