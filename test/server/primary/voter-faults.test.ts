@@ -73,6 +73,7 @@ test.serial("an old machine that returns after a restore is ignored, named and l
   await Promise.all([a, b, c, old].map((node) => node.start()));
   const first = await settled([a, b, c]);
   await refusalOf(old, "holds writes from outside");
+  t.regex((await runCommand(backup, [`${file}2`, at(old)])).failure, /no backup now, because .* is ignored/);
   t.is(await ask(t, b, "DBSIZE"), ":1000");
   t.is((await old.status())!.hash, hash);
   t.regex((await runCommand(status, [at(first)])).stdout, new RegExp(`ignored +${old.name} at ${old.url} is ignored`));
