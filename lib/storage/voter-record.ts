@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { formatIncarnation, incarnationIn } from "../core/data/dot.ts";
 import type { VoterRecord } from "../core/interface/voters.ts";
 import type { StorageChange } from "../core/ports.ts";
-import { doubtRow } from "../core/history/history.ts";
+import { doubtRowsFor } from "../core/history/history.ts";
 import { replaceFileDurably } from "./atomic-file.ts";
 import { storageError } from "./failure.ts";
 import { featuresOf, makeRoomForSmallFile, setFeatures } from "./folder.ts";
@@ -45,7 +45,7 @@ export async function suspendVoter(folder: string): Promise<void> {
 /** The rows that make a voter doubt its last confirmation. Rejects with ConcordError. */
 export async function doubtRowsOf(folder: string): Promise<StorageChange[]> {
   const record = await readVoterRecord(folder);
-  return typeof record === "string" || record.list.hasOneHistory !== true ? [] : [doubtRow({ term: record.term, id: record.primary })];
+  return typeof record === "string" ? [] : doubtRowsFor(record);
 }
 
 /** Rejects with ConcordError. */

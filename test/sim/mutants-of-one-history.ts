@@ -107,8 +107,8 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ["restored voters keep their own marks", "an-interrupted-restore-finishes", LINEAGE, "mark < this.#mark", "false"],
   ["a restored voter follows nobody", "a-restored-voter-catches-up", STRANGERS, 'own.isRestored && state.role === "primary"', "false"],
   ["a full follower keeps its undo rows", "a-full-follower-drops-its-point", FLOW, "this.room.needsRoom && this.#mayDropPoint", "false"],
-  ["a full follower needs no leave", "full-followers-recover-one-by-one", FLOW, " && this.#mayDropPoint", ""],
-  ["a needed point is released", "a-full-follower-keeps-a-needed-point", ADMISSIONS, "!this.#voters.isMajority(others)", "false"],
+  ["a full follower needs no leave", "a-full-follower-keeps-a-needed-point", FLOW, " && this.#mayDropPoint", ""],
+  ["a needed point is released", "a-full-follower-keeps-a-needed-point", ADMISSIONS, "!this.#isSpare(peer, followers)", "false"],
   [
     "a voter that counts is up to date",
     "a-lagging-voter-is-no-spare",
@@ -116,6 +116,7 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "this.#caughtUpMs >= ms",
     "true",
   ],
+  ["only a majority releases", "full-followers-recover-without-a-majority", ADMISSIONS, "(isFirst &&", "(false &&"],
   ["a discarded value blocks its successor", "a-discarded-value-makes-room", PULL, "this.mirror === undefined ||", "true ||"],
 ];
 

@@ -15,6 +15,7 @@ import { Context } from "../data/context.ts";
 import type { Digest } from "../data/digest.ts";
 import { dotsOf, type Siblings } from "../data/entry.ts";
 import { DOUBT, POINT, prefixEnd, UNDO, type EntryKey } from "../data/layout.ts";
+import type { VoterRecord } from "../interface/voters.ts";
 import type { Random, StorageChange } from "../ports.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
@@ -56,11 +57,12 @@ const ROW_BYTES = 4_096;
 /** A row is read with its value, which may have a megabyte. */
 const SWEEP_PAGE_ROWS = 32;
 
-/** The row that an opener stores if the last record of the WAL is broken. `accepted`: the last claim that the node has accepted. */
-export function doubtRow(accepted: Office): StorageChange {
+/** What an opener stores if the last record of the WAL is broken. A voter that does not count must catch up anyway. */
+export function doubtRowsFor({ term, primary, list, admittedAs }: VoterRecord): StorageChange[] {
+  if (list.hasOneHistory !== true || admittedAs === undefined) return [];
   const writer = new ByteWriter(16);
-  writeOffice(writer, accepted);
-  return { key: DOUBT, value: writer.view() };
+  writeOffice(writer, { term, id: primary });
+  return [{ key: DOUBT, value: writer.view() }];
 }
 
 export class History {
@@ -87,9 +89,10 @@ export class History {
     if (!this.isTorn) this.#saved = "none";
     const { point } = this;
     // The id is in two rows, so that it outlasts the damage of one.
-    if (point !== undefined && store.lineage.id === undefined) store.lineage.join(point.history);
+    if (point !== undefined) store.lineage.recover(point.history);
     const doubt = valueAt(overlay, DOUBT);
-    if (doubt === "damaged") this.forgetPoint();
+    // The scrub removes a damaged row.
+    if (doubt === "damaged") this.#standing = { is: "without-point" };
     else this.#doubt = doubt && readOffice(new ByteReader(doubt));
   }
 

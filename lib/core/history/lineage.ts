@@ -56,6 +56,11 @@ export class Lineage {
     if (this.isRestored) this.#mark = this.#write(RESTORED, undefined);
   }
 
+  /** For an id whose row is damaged. The next batch writes it again. */
+  recover(id: string): void {
+    this.#id ??= id;
+  }
+
   /** Begins a new history in this copy's family. */
   descend(random: Random): void {
     const fresh = newIncarnation(random);

@@ -12,7 +12,7 @@ import type { Message } from "../../core/wire/message.ts";
 import { DOUBT, keyToBytes } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
-import { doubtRow } from "../../core/history/history.ts";
+import { doubtRowsFor } from "../../core/history/history.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createKv, type NodeKv } from "../../cluster/kv/kv.ts";
 import { partitionedStores } from "../../cluster/kv/kv-stores.ts";
@@ -211,10 +211,10 @@ export class Machine implements Receiver {
   }
 
   #noteBrokenRecord(): void {
-    const record = this.#hasBrokenRecord ? this.voterRecord : undefined;
+    const [row] = this.#hasBrokenRecord && this.voterRecord !== undefined ? doubtRowsFor(this.voterRecord) : [];
     this.#hasBrokenRecord = false;
-    if (record?.list.hasOneHistory !== true) return;
-    this.disk.note(doubtRow({ term: record.term, id: record.primary }));
+    if (row === undefined) return;
+    this.disk.note(row);
     this.#world.coverage.count("doubt");
   }
 

@@ -8,7 +8,7 @@ import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
 import { runConfirmed } from "../../../lib/core/routing/confirmed.ts";
-import { doubtRow } from "../../../lib/core/history/history.ts";
+import { doubtRowsFor } from "../../../lib/core/history/history.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import type { Claim } from "../../../lib/core/wire/heartbeat.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
@@ -83,6 +83,9 @@ class Player {
         return this.#acknowledged.clear();
       case "apart":
         return names.forEach((name) => this.#apart.add(name));
+      case "suspend":
+        first().record = { ...first().record!, admittedAs: undefined };
+        return;
       case "tear":
         return tear(first(), flags.has("synced"));
       case "damage":
@@ -276,7 +279,7 @@ class Player {
 
 /** Breaks the last record of a stopped node's WAL. `isSynced`: that is its last batch, instead of one that a crash has interrupted. */
 function tear({ storage, record, beforeLastBatch }: Machine, isSynced: boolean): Promise<void> {
-  return storage.write([...(isSynced ? beforeLastBatch! : []), doubtRow({ term: record!.term, id: record!.primary })]);
+  return storage.write([...(isSynced ? beforeLastBatch! : []), ...doubtRowsFor(record!)]);
 }
 
 function isWhole({ replica: { store, primary } }: Node): boolean {

@@ -73,20 +73,27 @@ export class Admissions {
   }
 
   /**
-   * A voter whose undo rows leave no room to catch up is treated like a replaced disk. Returns true once it may drop its point: a quorum
-   * knows that it does not count, and a majority has that point or a later one without it.
+   * A voter whose undo rows leave no room to catch up is treated like a replaced disk. Returns true once it may drop its point: the others
+   * can do without it, and a quorum knows that it does not count.
    */
   #release(peer: Voting, followers: readonly Voting[]): boolean {
-    if (peer.copy?.needsRoom !== true) return false;
+    if (peer.copy?.needsRoom !== true || !this.#isSpare(peer, followers)) return false;
     const { name, losses } = peer.voter;
     const { instance } = peer.state;
-    const others = followers.filter((other) => other.voter.name !== name && comparePoints(other.point, peer.point) >= 0);
-    if (!this.#voters.isMajority(others)) return false;
     if (this.#voters.isCounted(peer)) {
       this.#begun.delete(name);
       this.#begin(name, instance, losses, peer);
     }
     return this.#begun.get(name)?.instance === instance && this.#isStored(name, followers);
+  }
+
+  #isSpare(peer: Voting, followers: readonly Voting[]): boolean {
+    const voters = this.#voters;
+    const others = followers.filter((other) => other.voter.name !== peer.voter.name);
+    if (voters.isCounted(peer)) return voters.isMajority(others.filter(({ point }) => comparePoints(point, peer.point) >= 0));
+    // After a change of the list, a majority may count only once a full voter has caught up. They then go one at a time.
+    const isFirst = peer === followers.find((one) => one.copy?.needsRoom === true && voters.isListed(one) && !voters.isCounted(one));
+    return voters.isMajority(others) || (isFirst && voters.isEveryone([peer, ...others.filter(({ point }) => point !== undefined)]));
   }
 
   #hasPointFor({ point }: ElectionPeer, { position }: Begun): boolean {
