@@ -96,12 +96,12 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ["a vote in doubt never counts", "a-follower-in-doubt-serves-beside-its-primary", POINTS, "covers(own, copy.doubt)", "false"],
   ["following ends a doubt", "a-doubt-ends-with-the-primarys-point", FLOW, " && comparePoints(history.point, this.#endOfDoubt) >= 0", ""],
   ["voters in doubt never elect", "all-voters-in-doubt-elect-by-points", POINTS, " || voters.isEveryone(notAhead)", ""],
-  ["an old machine is no stranger", "an-old-machine-does-not-undo-a-restore", STRANGERS, "areRelated(own.announced, history)", "true"],
+  ["an old machine is no stranger", "an-old-machine-does-not-undo-a-restore", LINEAGE, "a.startsWith(b.slice(0, FAMILY_BYTES))", "true"],
   ["two clusters are related", "two-clusters-stay-apart", STRANGERS, "areRelated(own.announced, history)", "true"],
   ["a restore keeps its family", "a-restore-merges-no-old-folder", LINEAGE, "this.#mark ?? this.#id", "this.#id"],
   ["a restore merges a running member", "a-restore-merges-no-running-member", QUORUM, "if (strangers.includes(peer)) return false;", ""],
   ["a merge repairs from any peer", "a-restore-merges-no-old-machine", FLOW, "merge.isSource(peer)", "true"],
-  ["a copy without a history leads the merge", "a-restore-merges-no-old-folder", POINTS, "own.history === undefined &&", "false &&"],
+  ["a copy without a history leads the merge", "a-restored-voter-leads-the-merge", POINTS, "own.history === undefined &&", "false &&"],
   ["a new cluster merges an old member", "a-new-cluster-merges-no-old-member", CAMPAIGNS, "history === undefined ||", "true ||"],
   ["a merge begins a new family", "an-interrupted-restore-finishes", LINEAGE, "(this.announced ?? fresh)", "fresh"],
   ["restored voters keep their own marks", "an-interrupted-restore-finishes", LINEAGE, "mark < this.#mark", "false"],
@@ -144,7 +144,9 @@ const scripted = bugs.map(([name, scenario, file, find, replace]): Mutant => ({
   replace,
 }));
 
-export const ONE_HISTORY_MUTANTS = [...scripted, ...simulated.map((bug): Mutant => ({ ...bug, primary: "voters" }))].map((bug): Mutant => ({
-  ...bug,
-  name: `one history: ${bug.name}`,
-}));
+export const ONE_HISTORY_MUTANTS = [...scripted, ...simulated.map((bug): Mutant => ({ ...bug, primary: "voters", faults: ["crash"] }))].map(
+  (bug): Mutant => ({
+    ...bug,
+    name: `one history: ${bug.name}`,
+  }),
+);

@@ -9,7 +9,7 @@ import type { WriteRecord } from "../checks/ledger.ts";
 import { read } from "../checks/reading.ts";
 import type { Submitted } from "../checks/store-observer.ts";
 import type { Prng } from "../prng.ts";
-import type { Machine } from "../world/machine.ts";
+import type { Machine, RunningNode } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import type { Failures } from "./failures.ts";
 import { History } from "./history.ts";
@@ -28,6 +28,8 @@ const STRICT_REQUESTS = ["write", "delete", "read", "increment", "count", "trans
 
 /** A client that has no answer after this time goes on with its next request. */
 const PATIENCE_MS = 1_500;
+
+const LINGER_MS = 100;
 
 const EXPECTED: ReadonlySet<ErrorCode> = new Set(["elsewhere", "unknown-outcome", "storage-failed", "disk-full", "stopping", "damaged"]);
 
@@ -94,7 +96,7 @@ export class Workers {
     const checkCopy = copies.begin(machine);
     try {
       // As writes, because the gate would hide a read's unknown outcome from the checks.
-      const { dots, onReply } = await runConfirmed(primary, true, () => this.#runFor(machine, this.#durationMs()));
+      const { dots, onReply } = await runConfirmed(primary, true, () => this.#runAndLinger(machine));
       if (primary.current?.term !== term && primary.current?.isSelf === true) world.coverage.count("outlasted-term");
       world.log(() => `${machine.name} replies under term ${term} with ${dots.map((dot) => world.ledger.label(dot)).join(" ")}`);
       onReply();
@@ -108,19 +110,28 @@ export class Workers {
     }
   }
 
-  /** A few requests go on after their reads and writes, as a long script does. */
-  #durationMs(): number {
-    const { voters, hasSingleFailures, failoverMs } = this.#deps.world.plan.primary!;
-    return voters !== undefined && !hasSingleFailures && this.#durations.chance(0.1) ? this.#durations.between(1, 6 * failoverMs) : 0;
+  /** Some requests go on after their reads and writes, as a long script does. */
+  async #runAndLinger(machine: Machine): Promise<Result> {
+    const { voters, hasSingleFailures } = this.#deps.world.plan.primary!;
+    const isLong = voters !== undefined && !hasSingleFailures && this.#durations.chance(0.3);
+    const { running } = machine;
+    const { term } = running!.node.primary!.current!;
+    const result = await this.#run(machine);
+    if (!isLong) return result;
+    return new Promise((resolve) => this.#atWorstMoment(machine, running!, term, result.dots, () => resolve(result)));
   }
 
-  async #runFor(machine: Machine, ms: number): Promise<Result> {
-    const { running } = machine;
-    const result = await this.#run(machine);
-    if (ms === 0) return result;
-    return new Promise((resolve) =>
-      this.#deps.world.events.after(ms, () => machine.whenAwake(() => machine.running === running && resolve(result))),
-    );
+  /** A write that no other node has may be discarded, so its request ends only when its node is the primary again. */
+  #atWorstMoment(machine: Machine, running: RunningNode, term: number, dots: readonly Dot[], end: () => void): void {
+    const { world, machines } = this.#deps;
+    const primary = running.node.primary!;
+    const check = (): void => {
+      if (machine.running !== running || world.events.nowMs >= world.plan.endMs) return;
+      const isCopied = [...machines.values()].some((other) => other !== machine && dots.every((dot) => other.disk.knows(dot)));
+      if (isCopied || (primary.route === "here" && primary.current!.term !== term)) end();
+      else this.#atWorstMoment(machine, running, term, dots, end);
+    };
+    world.events.after(LINGER_MS, () => machine.whenAwake(check));
   }
 
   #run(machine: Machine): Result | Promise<Result> {
