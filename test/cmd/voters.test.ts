@@ -44,6 +44,7 @@ test("three voters are shown when all count, when one is down, and without a maj
       "concord_voters_cut_off 0",
     ],
     ...['concord_voter_counts{voter="a"} 1', 'concord_voter_counts{voter="b"} 1', 'concord_voter_counts{voter="c"} 0'],
+    ...["behind_writes", "disk_full"].flatMap((name) => ["a", "b", "c"].map((voter) => `concord_voter_${name}{voter="${voter}"} 0`)),
   ]);
   await until("c is down", () => a.lines.some((line) => line.includes(`${c.address} is down`)), [a, b]);
   t.regex(await checkLesson(a), /no job orders apples[^]*no job was sent since/);
