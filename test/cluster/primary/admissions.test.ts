@@ -30,3 +30,21 @@ test("a voter is admitted with a point of this claim, at or after the position w
   const points = [undefined, { term: 1, id: "a", position: 8 }, { term: 2, id: "a", position: 6 }, { term: 2, id: "a", position: 7 }];
   t.deepEqual(points.map(admits), [false, false, false, true]);
 });
+
+test("a full machine that another has replaced is released, though it is never admitted", (t) => {
+  const self = { name: "a", instance: "a" } as Self;
+  const voters = new Voters(self, {
+    names: NAMES,
+    record: { ...blankRecord(NAMES), list: { ...listOf(NAMES, 1), hasOneHistory: true }, admittedAs: "a" },
+  });
+  const leader = { claim: { term: 2, id: "a" }, isFollowing: () => true, confirmedBy: () => 5 } as unknown as LeaderState;
+  const admissions = new Admissions(self, voters, leader, { position: 7 } as Pusher);
+  const peerOf = (name: string, instance = name) => {
+    const counts = instance === name;
+    return { state: { instance }, voter: { name, list: voters.list, counts, losses: 0 }, copy: { needsRoom: !counts } } as ElectionPeer;
+  };
+  admissions.review([peerOf("b"), peerOf("c"), peerOf("c", "old c")], 0);
+  t.deepEqual(admissions.released, ["old c"]);
+  admissions.review([peerOf("b"), peerOf("c"), peerOf("a", "old a")], 0);
+  t.deepEqual(admissions.released, ["old a"]);
+});

@@ -84,7 +84,14 @@ export class Admissions {
       this.#begun.delete(name);
       this.#begin(name, instance, losses, peer);
     }
-    return this.#begun.get(name)?.instance === instance && this.#isStored(name, followers);
+    const isLeftOut = this.#begun.get(name)?.instance === instance || this.#isReplaced(name, followers);
+    return isLeftOut && this.#isStored(name, followers);
+  }
+
+  /** Whether another process counts under the name. The one that it replaced is never admitted. */
+  #isReplaced(name: string, followers: readonly Voting[]): boolean {
+    const voters = this.#voters;
+    return name === this.#self.name ? voters.counts : followers.some((one) => one.voter.name === name && voters.isCounted(one));
   }
 
   #isSpare(peer: Voting, followers: readonly Voting[]): boolean {
