@@ -50,10 +50,13 @@ export class SecondCopies {
   /** Call this when a request begins on the primary. Returns the check of its reply. */
   begin(primary: Machine): (dots: readonly Dot[]) => void {
     const { node } = primary.running!;
-    const leader = node.replica.primary!.election.serving!;
+    const { election } = node.replica.primary!;
+    const first = election.serving!;
     const { hasSecondCopy } = node.primary!.status();
     const beganMs = this.#world.events.nowMs;
     return (dots) => {
+      // A request that outlasts its term is confirmed under the newest one.
+      const leader = election.leaderStates.at(-1) ?? first;
       const shown = this.#shown.get(leader) ?? new Context();
       this.#shown.set(leader, shown);
       for (const dot of dots) shown.add(dot);
