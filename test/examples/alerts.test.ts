@@ -29,6 +29,7 @@ const FAULTS: Readonly<Record<string, readonly [metric: string, value: number]>>
   ConcordNoSecondCopy: ["concord_primary_second_copy", 0],
   ConcordNodeCutOff: ["concord_voters_cut_off", 1],
   ConcordNoSpareVoter: ["concord_voters_spare", 0],
+  ConcordVoterDiskFull: ["concord_voter_disk_full", 1],
   ConcordVotersPending: ["concord_voters_pending", 1],
   ConcordWasSplit: ["concord_primary_split_timestamp_seconds", 4_000],
   ConcordPartitionsShort: ["concord_ring_partitions_short", 1],
