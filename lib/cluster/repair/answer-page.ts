@@ -2,7 +2,8 @@
  * Fills one page of a repair response with entries.
  *
  * Large entries are deferred to avoid head-of-line blocking: on a slow link, 200 small keys could wait 20 seconds behind one megabyte. A
- * deferred entry counts as not sent, so the peer requests it again. Large entries fill a page only when no small ones remain.
+ * deferred entry counts as not sent, so the peer requests it again. Once all small entries have overtaken it, it is due: under a steady
+ * write load there are always new small ones, and it would starve.
  */
 import { Context } from "../../core/data/context.ts";
 import { counterAtEnd, dotKey, type Dot, type Incarnation } from "../../core/data/dot.ts";
@@ -86,9 +87,12 @@ export class Page {
     return [];
   }
 
-  /** Finishes the page. Deferred entries do not count as sent. */
-  end(): void {
-    for (const dots of this.#deferred.values()) for (const dot of dots) this.covered.remove(dot);
+  /** Finishes the page. Deferred entries do not count as sent. `isComplete`: nothing else remains to be sent. */
+  end(isComplete: boolean): void {
+    for (const dot of [...this.#deferred.values()].flat()) {
+      this.covered.remove(dot);
+      if (isComplete) this.#large?.set(dot, "due");
+    }
   }
 
   /** Adds the entries and recent deletions for the counters from..to. Returns the counter to resume at. */
@@ -139,12 +143,14 @@ export class Page {
       deferred.push(dot);
       return;
     }
-    if (this.#large?.has(dot) === true) {
+    const turn = this.#large?.turnOf(dot);
+    if (turn === "later") {
       this.#deferred.set(key, [dot]);
       return;
     }
     const entry = this.#store.wireEntry(key, isGone ? [dot] : []);
-    if (this.#large !== undefined && entry.record.length > this.#largeBytes) return this.#defer(entry, dot, this.#large);
+    if (turn === "due") this.#large?.set(dot, "later");
+    else if (this.#large !== undefined && entry.record.length > this.#largeBytes) return this.#defer(entry, dot, this.#large);
     this.#keys.set(key, this.entries.length);
     this.entries.push(entry);
     this.#bytesLeft -= key.length + entry.record.length + 16 * entry.gone.length;
@@ -152,7 +158,7 @@ export class Page {
 
   #defer({ key, record }: WireEntry, dot: Dot, large: LargeDots): void {
     this.#deferred.set(key, [dot]);
-    large.add(dot);
+    large.set(dot, "later");
     this.#deferredBytes += record.length;
     // Charged to the step's budget only, not to the page's.
     this.#stepWorkEnd += record.length / BYTES_PER_ROW;
@@ -162,16 +168,19 @@ export class Page {
 /** Takes one or two megabytes of memory. */
 const DOTS_MAX = 16_384;
 
+/** Whether the next page that meets a large entry defers it or includes it. */
+type Turn = "later" | "due";
+
 /** Cache of the dots whose entries are large, so that each page does not read them again just to defer them. Safe to clear. */
 export class LargeDots {
-  #dots = new Set<string>();
+  readonly #turns = new Map<string, Turn>();
 
-  has({ incarnation, counter }: Dot): boolean {
-    return this.#dots.size > 0 && this.#dots.has(dotKey(incarnation, counter));
+  turnOf({ incarnation, counter }: Dot): Turn | undefined {
+    return this.#turns.size === 0 ? undefined : this.#turns.get(dotKey(incarnation, counter));
   }
 
-  add({ incarnation, counter }: Dot): void {
-    if (this.#dots.size >= DOTS_MAX) this.#dots = new Set();
-    this.#dots.add(dotKey(incarnation, counter));
+  set({ incarnation, counter }: Dot, turn: Turn): void {
+    if (this.#turns.size >= DOTS_MAX) this.#turns.clear();
+    this.#turns.set(dotKey(incarnation, counter), turn);
   }
 }

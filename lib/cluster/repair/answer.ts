@@ -109,7 +109,7 @@ export class EntriesAnswer {
   }
 
   #answer(): RepairAnswer {
-    this.#page.end();
+    this.#page.end(this.#pending.length === 0);
     const { exchange, seen, wanted } = this.#request;
     const summary = this.#store.summary();
     // A request for specific dots is always followed by a request for the rest.

@@ -14,6 +14,7 @@ import type { RepairAnswer, WireEntry } from "../../../lib/core/wire/message.ts"
 import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { ANSWER_BYTES } from "../../../lib/cluster/repair/answer.ts";
+import { LargeDots } from "../../../lib/cluster/repair/answer-page.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { histories } from "../../support/histories.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -158,6 +159,25 @@ test("a page fits in a frame even if many deleted keys were rewritten with large
   t.true(Math.max(...sizes) < ANSWER_BYTES + 120_000, `${Math.max(...sizes)} bytes`);
   t.true(pages.every((page) => decodeFrame(encodeFrame(page)).ok));
   t.is(new Set(pages.flatMap(({ entries }) => entries.map(({ key }) => key))).size, keys.length);
+});
+
+test("small entries overtake large ones, but new writes do not starve them, for one initiator after another", async (t) => {
+  const { store } = await openTestStore("a");
+  const value = Buffer.alloc(0.6 * ANSWER_BYTES, 97);
+  for (const key of ["A", "B", "C"]) store.put(key, { contentType: "text/plain", value, expiresAtMs: 0 }, NOW);
+  const large = new LargeDots();
+  const keysOfPages = (): string[] => {
+    const seen = new Context();
+    return [1, 2, 3].map(() => {
+      store.put("hot", json("1"), NOW);
+      const request = { kind: "repair-request", exchange: 7, seen, bytesMax: ANSWER_BYTES, count: 0, cells: 0 } as const;
+      const { entries, covered } = answerRequest(store, request, undefined, undefined, large);
+      seen.join(covered);
+      return entries.map(({ key }) => key).join();
+    });
+  };
+  t.deepEqual(keysOfPages(), ["hot", "A,B", "C,hot"]);
+  t.deepEqual(keysOfPages(), ["hot", "A,B", "C,hot"]);
 });
 
 test("a page ends at the work limit even if it has no live entries", async (t) => {
