@@ -41,6 +41,9 @@ const ROUNDS_END = 60;
 /** A repair may deliver a value that expired long ago. Its receiver needs another tick and a disk write to remove it. */
 const NEXT_SWEEP_MS = 2_000;
 
+/** Equal data may come before the election. On slow disks that takes up to 20 syncs, and the admission of the voters 10 more. */
+const SETTLING_SYNCS = 30;
+
 const CHECK_EVERY_TICKS = 20;
 const LIMITS_EVERY_TICKS = 4;
 
@@ -84,6 +87,8 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   await run(world, plan.endMs);
   faults.heal();
   const rounds = world.failure === undefined ? await converge(world, [...machines.values()]) : 0;
+  const syncMs = plan.primary?.limits?.syncMs;
+  if (syncMs !== undefined) await run(world, world.events.nowMs + SETTLING_SYNCS * syncMs);
   if (world.failure === undefined) checkPrimary?.();
   // A copy, because a run that fails can leave a node starting, which logs more lines later.
   return { failure: world.failure, coverage: world.coverage, rounds, transcript: [...(world.transcript ?? [])] };
