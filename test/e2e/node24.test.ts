@@ -1,4 +1,4 @@
-/** The README's session and a failover, with nodes that run on Node.js 24. */
+/** The README's session and two failovers, with nodes that run on Node.js 24. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
@@ -18,7 +18,7 @@ process.execPath = node;
 
 test.after("the three nodes of each test ran on Node.js 24", (t) => {
   const ports = Array.from(readFileSync(log, "utf8").matchAll(/^v24\..* --port=(\d+)/gm), ([, port]) => port);
-  t.is(new Set(ports).size, 6);
+  t.is(new Set(ports).size, 9);
 });
 
 test.after.always(() => rmSync(folder, { recursive: true }));

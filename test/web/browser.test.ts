@@ -458,7 +458,7 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   await button(page, "Just do it").click();
   await advanceTo("node2 is stopped.");
   await button(page, "Delete").click();
-  await page.getByText("node2 does not answer").waitFor();
+  await page.getByRole("alert").getByText("node2 does not answer").waitFor();
   await page.getByLabel("At", { exact: true }).selectOption("at node1");
   await button(page, "Delete").click();
   await advanceTo("node1 deletes apple.");

@@ -118,6 +118,8 @@ test.serial("voters: the page shows which of them count, and a node without a ma
   await page.getByRole("link", { name: "See" }).click();
   await showLatest(page, '.node[aria-label="node1"] .tag:text-is("no majority")', 1, nodes.slice(0, 1));
   t.deepEqual(faults, []);
+  await button(page, "Write").click();
+  await page.locator(".say", { hasText: /^node1 did not acknowledge the write.*majority/ }).waitFor();
 });
 
 test.serial("agreed keys: the leader and the keys are marked, and the loss of the majority shows", async (t) => {
