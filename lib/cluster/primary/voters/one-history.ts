@@ -139,7 +139,7 @@ export class OneHistory implements RepairSources, PushRights {
     if (isOffered && comparePoints(point, this.#offered) > 0) this.#offered = point;
     if (isUnder(this.#offered, claim)) history.take(this.#offered);
     this.#reviewDoubt(history);
-    this.room.afterStep(history, outputs);
+    this.room.afterStep(history, isUnder(this.#offered, claim) ? this.#offered : undefined, outputs);
     const hasDiverged = isOffered && message?.kind === "push" && comparePoints(point, history.point) > 0;
     return hasDiverged ? [...events, ...this.#repair(from, now)] : events;
   }

@@ -24,8 +24,11 @@ export class Room {
     return this.lacksSpace && this.#store.history?.isTorn === true;
   }
 
-  afterStep({ point }: History, outputs: readonly Output[]): void {
-    if (this.lacksSpace && comparePoints(point, this.#refusal?.point) > 0) this.#refusal = undefined;
+  /** `offered`: the primary's latest point. A repair can bring the copy there before it refuses a push, and no later point need follow. */
+  afterStep(history: History, offered: Point | undefined, outputs: readonly Output[]): void {
+    const { point } = history;
+    const isCurrent = (): boolean => offered !== undefined && comparePoints(point, offered) >= 0 && !history.isTorn;
+    if (this.lacksSpace && (comparePoints(point, this.#refusal?.point) > 0 || isCurrent())) this.#refusal = undefined;
     if (outputs.some(isRefusalAsFull)) this.#refusal = { point, isFull: isNearlyFull(this.#store.reader) };
   }
 
