@@ -28,6 +28,8 @@ export class Failures {
   #untilMs = 0;
   /** The node that must keep the role. */
   #keeper: Machine | undefined;
+  /** The term that the keeper has won, if no failure has come since. */
+  #wonTerm: number | undefined;
   /** The primary that was last paused or cut off. It may not know the outcome of its requests. */
   #paused: Machine | undefined;
   #changes = 0;
@@ -72,6 +74,7 @@ export class Failures {
     coverage.count(`${failure.how}-of-${isAtPrimary ? "primary" : "follower"}` as Covered);
     this.#untilMs = events.nowMs + failure.forMs + 1;
     this.#keeper = isAtPrimary ? undefined : primary;
+    this.#wonTerm = undefined;
     this.#paused = isAtPrimary && ["pause", "stall", "isolate", "firewall"].includes(failure.how) ? primary : undefined;
     if (isAtPrimary) this.#expectTakeover(failure);
     this.#inject(failure, victim, isAtPrimary ? follower : primary);
@@ -83,12 +86,14 @@ export class Failures {
     if (event.kind === "primary-split" && this.#isSingle) this.#world.fail("two-primaries", `${machine.name} reports a split`);
     if (event.kind !== "primary-changed" || !event.primary.isSelf) return;
     this.#world.coverage.count(event.why);
-    if (this.#isSingle && (this.#keeper ?? machine) !== machine)
+    // The claims of one term can cross on a slow link. The lower one may win first, and then gives way.
+    if (this.#isSingle && (this.#keeper ?? machine) !== machine && event.primary.term !== this.#wonTerm)
       this.#world.fail("needless-takeover", `${machine.name} takes the role from ${this.#keeper?.name}, which has not failed`);
     if (this.#isSingle && !machine.disk.knewAllUntilNow(this.#shown))
       this.#world.fail("acknowledged-lost", `${machine.name} begins to serve without a write that a client knows of`);
     this.#changes++;
     this.#keeper = machine;
+    this.#wonTerm = event.primary.term;
   }
 
   onUnknownOutcome(machine: Machine): void {
