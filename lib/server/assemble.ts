@@ -15,6 +15,7 @@ import { clusterSupportOf, STANDALONE } from "../api/redis/cluster.ts";
 import { createRedisServer } from "../api/redis/server.ts";
 import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
 import { createFilling } from "../cluster/maintenance/filling.ts";
+import { withQuorumReads } from "../cluster/kv/quorum-writes.ts";
 import { KeyFetcher } from "../cluster/maintenance/first-copy.ts";
 import { createKv } from "../cluster/kv/kv.ts";
 import { partitionedStores } from "../cluster/kv/kv-stores.ts";
@@ -301,7 +302,9 @@ function createCore(resources: Resources, options: NodeOptions) {
   });
   const httpLinks = createHttpLinks(node, clock, { address, timeoutMs, ...access.outgoing }, modes.ring?.RING_LINK_LIMITS);
   const stores = data.ring && partitionedStores(data.ring.stores);
-  const kv = createKv({ node, storage, stores, clock, name, address, valueBytesMax, later, sideOf: httpLinks.sideOf });
+  const ownKv = createKv({ node, storage, stores, clock, name, address, valueBytesMax, later, sideOf: httpLinks.sideOf });
+  // A primary holds every acknowledged write.
+  const kv = node.primary === undefined ? withQuorumReads(ownKv, { node, later }) : ownKv;
   const fetchesOnDemand = (): boolean => firstCopy?.isIncomplete === true;
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting, fetchesOnDemand);
   const pace = createScrubPace(node);

@@ -12,6 +12,7 @@ import { cors, guardBrowsers, type BrowsersOptions } from "./browsers.ts";
 import { createClientFileRoute } from "./client-file.ts";
 import { createHono, keyOf, parseUrl, type Handler, type HttpContext, type HttpEnv, type Middleware } from "./exchange/context.ts";
 import { HttpError, httpErrorOf } from "../../net/http/errors.ts";
+import { noteIgnoredParameters, reportIgnored } from "./exchange/ignored.ts";
 import { errorResponse } from "./exchange/response.ts";
 import { UnreadBudget } from "./exchange/unread-budget.ts";
 import { createBodies } from "./exchange/body.ts";
@@ -117,6 +118,7 @@ function createEntry({ meter, onRejected }: AppDeps): (match: RouteMatch) => Mid
       c.set("errorFormat", isDescribed || isV1(c.req.path) ? "problem" : errorField);
       c.set("unread", isAboutKeys ? keysUnread : othersUnread);
       await next();
+      reportIgnored(c);
       if (isAboutKeys && c.error !== undefined && isRejection(c.res.status)) onRejected(rejectedRequest(c, route, c.error));
     };
   };
@@ -159,7 +161,14 @@ function bindRoutes(deps: AppDeps): (route: Route) => Handler {
       if (name === "events") events.expect();
       return operations === undefined ? loadOnce().then((loaded) => loaded[name].handle(c)) : operations[name].handle(c);
     };
-  return (route) => ("operation" in route ? operation(route.operation) : route.handle(handlers));
+  return (route) => ("operation" in route ? operation(route.operation) : notingIgnored(route.handle(handlers), route.takes));
+}
+
+function notingIgnored(handle: Handler, takes: readonly string[] = []): Handler {
+  return (c) => {
+    noteIgnoredParameters(c, takes);
+    return handle(c);
+  };
 }
 
 function rejectUnrouted({ req: { method, path } }: HttpContext, { routesOfPath }: RouteMatch): never {

@@ -56,6 +56,8 @@ interface Common {
 interface BaseRoute extends Common {
   readonly handle: (handlers: Handlers) => Handler;
   readonly errorField?: "message";
+  /** Its query parameters. Any other is reported as ignored. */
+  readonly takes?: readonly string[];
 }
 
 /** A route with a handler and schemas from v1/operations.ts. Its errors are RFC 9457 problem documents. */
@@ -73,10 +75,10 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/peer/stream",  who: "peer",           urgent: true, handle: ({ peer }) => peer.stream },
   { method: "POST",   path: "/replicate",    who: "peer or writer", readsBeforeWriting: true, handle: ({ store }) => store.replicate },
   { method: "GET",    path: "/peer/ring/copies", who: "peer", urgent: true, handle: ({ ring }) => ring.copies },
-  { method: "POST",   path: "/peer/ring/backup", who: "peer", handle: ({ ring }) => ring.backup },
+  { method: "POST",   path: "/peer/ring/backup", who: "peer", takes: ["session", "partition", "part"], handle: ({ ring }) => ring.backup },
   { method: "POST",   path: "/peer/ring/forward", who: "peer", urgent: true, endless: true, handle: ({ ring }) => ring.forward },
   { method: "POST",   path: "/peer/ring/space",  who: "peer", handle: ({ ring }) => ring.space },
-  { method: "POST",   path: "/peer/ring/lost",   who: "peer", handle: ({ ring }) => ring.lost },
+  { method: "POST",   path: "/peer/ring/lost",   who: "peer", takes: ["partitions"], handle: ({ ring }) => ring.lost },
 
   // For operators.
   { method: "GET",    path: "/livez",        who: "anybody", urgent: true, handle: ({ operator }) => operator.alive },
@@ -84,25 +86,25 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/primary",      who: "anybody", urgent: true, statusIsResult: true, handle: ({ primary }) => primary },
   { method: "GET",    path: "/health",       who: "anybody", urgent: true, handle: ({ operator }) => operator.health },
   { method: "GET",    path: "/metrics",      who: "reader",  urgent: true, exposesNoData: true, handle: ({ operator }) => operator.metrics },
-  { method: "GET",    path: "/status",       who: "peer or reader", urgent: true, exposesNoData: true, handle: ({ operator }) => operator.status },
+  { method: "GET",    path: "/status",       who: "peer or reader", urgent: true, exposesNoData: true, takes: ["history"], handle: ({ operator }) => operator.status },
   { method: "POST",   path: "/scrub",        who: "writer",  handle: ({ operator }) => operator.scrub },
-  { method: "POST",   path: "/repair",       who: "writer",  handle: ({ operator }) => operator.repair },
+  { method: "POST",   path: "/repair",       who: "writer",  takes: ["peer", "dryRun", "acceptRemovals"], handle: ({ operator }) => operator.repair },
   { method: "POST",   path: "/backup",       who: "writer",  waits: true, endless: true, handle: ({ operator }) => operator.backup },
   { method: "POST",   path: "/compact",      who: "writer",  handle: ({ operator }) => operator.compact },
 
   // The base protocol, for clients.
   { method: "GET",    path: "/store",        who: "reader", waits: true, coversAll: true, handle: ({ store }) => store.readAll },
-  { method: "POST",   path: "/store",        who: "writer", waits: true, handle: ({ store }) => store.write },
-  { method: "GET",    path: "/store/key",    who: "reader", waits: true, handle: ({ store }) => store.readKey },
-  { method: "DELETE", path: "/store/key",    who: "writer", waits: true, handle: ({ store }) => store.removeKey },
+  { method: "POST",   path: "/store",        who: "writer", waits: true, takes: ["w", "ttl", "token"], handle: ({ store }) => store.write },
+  { method: "GET",    path: "/store/key",    who: "reader", waits: true, takes: ["key", "r", "token"], handle: ({ store }) => store.readKey },
+  { method: "DELETE", path: "/store/key",    who: "writer", waits: true, takes: ["key", "w", "token"], handle: ({ store }) => store.removeKey },
   { method: "GET",    path: "/store/hash",   who: "reader", coversAll: true, handle: ({ store }) => store.hash },
 
   // For programs written for a consensus-based store.
-  { method: "POST",   path: "/key",          who: "writer", waits: true, errorField: "message", handle: ({ key }) => key.create },
-  { method: "GET",    path: "/key",          who: "reader", waits: true, errorField: "message", handle: ({ key }) => key.read },
-  { method: "DELETE", path: "/key",          who: "writer", waits: true, errorField: "message", handle: ({ key }) => key.remove },
-  { method: "GET",    path: "/key/{key}",    who: "reader", waits: true, errorField: "message", handle: ({ key }) => key.read },
-  { method: "DELETE", path: "/key/{key}",    who: "writer", waits: true, errorField: "message", handle: ({ key }) => key.remove },
+  { method: "POST",   path: "/key",          who: "writer", waits: true, errorField: "message", takes: ["w", "ttl"], handle: ({ key }) => key.create },
+  { method: "GET",    path: "/key",          who: "reader", waits: true, errorField: "message", takes: ["r", "token"], handle: ({ key }) => key.read },
+  { method: "DELETE", path: "/key",          who: "writer", waits: true, errorField: "message", takes: ["w", "token"], handle: ({ key }) => key.remove },
+  { method: "GET",    path: "/key/{key}",    who: "reader", waits: true, errorField: "message", takes: ["r", "token"], handle: ({ key }) => key.read },
+  { method: "DELETE", path: "/key/{key}",    who: "writer", waits: true, errorField: "message", takes: ["w", "token"], handle: ({ key }) => key.remove },
   { method: "POST",   path: "/join",         who: "writer", errorField: "message", handle: ({ join }) => join },
 
   // The /v1 API, in the order of the OpenAPI document.

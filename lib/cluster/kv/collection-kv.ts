@@ -165,9 +165,8 @@ export class KvCollections {
    * are read in full, and from any peers until this node has the writes in `seen`. Rejects with `behind` or `too-few-copies`.
    */
   async catchUp(key: EntryKey, { differing, missing, seen }: Lag, repairs: OperatorRepairs): Promise<void> {
-    let left = missing;
-    for (const peer of differing) if (left > 0 && (await this.#repairFrom(peer, repairs))) left--;
-    if (left > 0) throw new ConcordError("too-few-copies", "this node could not fetch the collection's members from enough nodes in time");
+    if (!(await this.repairFromSome(differing, missing, repairs)))
+      throw new ConcordError("too-few-copies", "this node could not fetch the collection's members from enough nodes in time");
     if (seen === undefined) return;
     const { context } = this.#stores.storeOf(key);
     const isBehind = (): boolean =>
@@ -180,6 +179,13 @@ export class KvCollections {
     if (isBehind()) throw new ConcordError("behind", "this node has not received all members that the token has seen; try again");
     // What a push has delivered may not be durable yet.
     await this.#node.write([], 1);
+  }
+
+  /** Resolves with true once this node has everything that `count` of the peers held. */
+  async repairFromSome(peers: readonly string[], count: number, repairs: OperatorRepairs): Promise<boolean> {
+    let left = count;
+    for (const peer of peers) if (left > 0 && (await this.#repairFrom(peer, repairs))) left--;
+    return left <= 0;
   }
 
   /** Resolves with true if this node now has everything that the peer held at the time of the call. */

@@ -185,6 +185,11 @@ export function createKv(deps: KvDeps): NodeKv {
       return result.copies - spare;
     },
 
+    async catchUp(copies) {
+      const peers = node.replica.membership.members().map(({ address }) => address);
+      return deps.stores !== undefined || collections.repairFromSome(peers, copies - 1, operatorRepairs);
+    },
+
     apply,
     write: async (operations, options) => apply(operations.map(toKeyOperation), options),
 

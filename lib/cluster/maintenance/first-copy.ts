@@ -9,6 +9,7 @@ import type { KeyWatcher } from "../../core/interface/remote.ts";
 import { StillCopyingError, type FirstCopy } from "../../core/routing/first-copy.ts";
 import type { Later } from "../kv/kv-repairs.ts";
 import type { Node } from "../node/node.ts";
+import { fetchWhole } from "../replica/member-pages.ts";
 import type { ClusterMember } from "../replica/replica.ts";
 import type { Filling } from "./filling.ts";
 
@@ -107,19 +108,10 @@ export class KeyFetcher implements FirstCopy {
 
   async #fetchFromAny(key: string): Promise<void> {
     const sources = this.#sources();
-    for (const { address } of sources) if (await this.#fetchFrom(address, key)) return this.#settle(key);
+    for (const { address } of sources)
+      if (await fetchWhole(this.#deps.node, address, checkKey(key), () => this.isIncomplete)) return this.#settle(key);
     // An older peer sends members only in a repair.
     if (sources.length > 0 && this.isIncomplete && !this.#settleIfHeld(key)) await this.#wait();
-  }
-
-  async #fetchFrom(peer: string, key: string): Promise<boolean> {
-    for (let after: string | undefined = ""; after !== undefined;) {
-      if (!this.isIncomplete) return true;
-      const result = await this.#deps.node.fetch(checkKey(key), { peer, after });
-      if (!result.ok || result.differing !== undefined) return false;
-      after = result.membersAfter;
-    }
-    return true;
   }
 
   /** The peers that are up and seem to have all the data, the fullest first. */

@@ -1,12 +1,14 @@
-/** The member entries of one key, in pages. A node that is being filled fetches them ahead of its repair (maintenance/first-copy.ts). */
+/** The member entries of one key, in pages. A node fetches them ahead of a repair while it is being filled, and for a quorum. */
 import { Context } from "../../core/data/context.ts";
 import { malformed } from "../../core/data/bytes.ts";
 import { ENTRY, entryAt, prefixEnd, type EntryKey } from "../../core/data/layout.ts";
 import { membersPrefix } from "../../core/data/reserved-keys.ts";
+import type { WriteResult } from "../../core/interface/output.ts";
 import { checkDiskSpace } from "../../core/rows/disk-space.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
 import type { Store } from "../../core/store/store.ts";
 import { MEMBER_PAGE_ENTRIES_MAX, type MemberEntries, type MemberEntry } from "../../core/wire/member-entries.ts";
+import type { Fetch } from "./input.ts";
 
 /** A page ends with the entry that reaches this size. */
 const PAGE_BYTES = 256 * 1024;
@@ -54,4 +56,19 @@ export function mergeMemberEntries(
     merged.push(store.merge(entry, new Context(), nowMs, "asked"));
   }
   return hasMore ? last : undefined;
+}
+
+/** Merges a key and all its members from one peer, while it `isNeeded`. Resolves with false if the peer fails, or is too old for pages. */
+export async function fetchWhole(
+  node: { fetch(key: EntryKey, fetch: Fetch): Promise<WriteResult> },
+  peer: string,
+  key: EntryKey,
+  isNeeded = () => true,
+): Promise<boolean> {
+  for (let after: string | undefined = ""; after !== undefined && isNeeded();) {
+    const result = await node.fetch(key, { peer, after });
+    if (!result.ok || result.differing !== undefined) return false;
+    after = result.membersAfter;
+  }
+  return true;
 }

@@ -72,6 +72,8 @@ export interface LocalKv extends Kv {
   /** Like `get`, but judges expiry by this cluster time. */
   readonly getAt: (key: string, nowMs: number) => KvValue | undefined;
   readonly track: (wanted: TrackedChanges) => ChangeTracker;
+  /** Repairs this node from peers, until it has all that `copies` nodes held. Resolves with false if that fails. True at once on a ring. */
+  readonly catchUp: (copies: number) => Promise<boolean>;
   /** Whether new values of this size would be accepted. */
   readonly hasSpace: (bytes: number) => boolean;
   /** `only`: the keys of interest, which may change at any time. No event is built for a collection that nobody wants. */
@@ -89,6 +91,11 @@ export interface ChangeTracker {
   /** Whether the storage is writing a change of the key. Reads may already show it. */
   isChanging(key: string): boolean;
   stop(): void;
+}
+
+/** Whether the operation acts on what its key holds, so that a write to several copies must first read as many. */
+export function needsQuorumRead({ kind, condition }: KeyOperation): boolean {
+  return condition !== undefined || kind === "delete" || kind === "touch" || kind === "check";
 }
 
 /** The fields of a put that keep the key's current TTL. */

@@ -13,6 +13,8 @@ export interface HttpEnv {
     /** Undefined until the request has been admitted to its route. */
     errorFormat: ErrorFormat | undefined;
     unread: UnreadBudget | undefined;
+    /** See ignored.ts. */
+    ignored: readonly string[] | undefined;
   };
 }
 

@@ -1,12 +1,12 @@
 /** Writes for a request that may be pipelined. */
-import type { KeyOperation } from "../../../core/interface/operation.ts";
+import { needsQuorumRead, type KeyOperation } from "../../../core/interface/operation.ts";
 import type { RemoteReceipt } from "../../../core/interface/remote.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { RoutedWriteOptions } from "../../../core/routing/routed-writes.ts";
 import { markSubmitted } from "../../../net/listener/pipelining.ts";
 import type { HttpContext } from "./context.ts";
 
-/** Submits a request's last write. Later pipelined writes wait for one that goes to another node, because they could overtake it. */
+/** Submits a request's last write. Later pipelined writes wait for one that needs another node first, because they could overtake it. */
 export function submitWrite(
   keyspace: Keyspace,
   c: HttpContext,
@@ -14,6 +14,7 @@ export function submitWrite(
   options?: Omit<RoutedWriteOptions, "client">,
 ): Promise<RemoteReceipt> {
   const written = keyspace.write(operations, { ...options, client: c.env.client });
-  if (keyspace.areLocal(operations)) markSubmitted(c.env.outgoing);
+  const readsFirst = (options?.copies ?? 1) > 1 && operations.some(needsQuorumRead);
+  if (!readsFirst && keyspace.areLocal(operations)) markSubmitted(c.env.outgoing);
   return written;
 }

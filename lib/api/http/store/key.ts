@@ -16,6 +16,7 @@ import { jsonOfParts, valueParts } from "../exchange/parts.ts";
 import { submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
 import { checkKey } from "../exchange/value.ts";
+import { readValue, tokenIn, ttlMsIn, writeOptions } from "./parameters.ts";
 
 export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies) {
   return namedHandlers({
@@ -25,8 +26,14 @@ export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies) {
       const [key, valueText] = pair;
       checkKey(key);
       try {
-        const operation = { kind: "put", key, value: Buffer.from(valueText, "utf8"), condition: { kind: "absent" } } as const;
-        await submitWrite(keyspace, c, [operation]);
+        const operation = {
+          kind: "put",
+          key,
+          value: Buffer.from(valueText, "utf8"),
+          ttlMs: ttlMsIn(c),
+          condition: { kind: "absent" },
+        } as const;
+        await submitWrite(keyspace, c, [operation], writeOptions(c));
       } catch (error) {
         if (error instanceof ConcordError && error.code === "condition-failed") throw new HttpError(409, `key ${key} already exists`);
         throw error;
@@ -37,7 +44,7 @@ export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies) {
     read(c) {
       const key = keyOf(c);
       checkKey(key, 414);
-      return andThen(keyspace.get(key), (value) => {
+      return andThen(readValue(keyspace, c, key), (value) => {
         if (value === undefined) throw missing(key);
         return jsonOfParts(c, ["{", ...valueParts(value, key), "}"]);
       });
@@ -46,7 +53,7 @@ export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies) {
     async remove(c) {
       const key = keyOf(c);
       checkKey(key, 414);
-      const { changed } = await submitWrite(keyspace, c, [{ kind: "delete", key }]);
+      const { changed } = await submitWrite(keyspace, c, [{ kind: "delete", key, token: tokenIn(c) }], writeOptions(c));
       if (changed[0] !== true) throw missing(key);
       return json(c, { message: "key deleted successfully" });
     },

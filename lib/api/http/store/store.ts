@@ -6,6 +6,7 @@
  */
 import { ConcordError } from "../../../core/errors.ts";
 import { inPair, parsePair, type Pair } from "../../../core/json/json.ts";
+import { membersOf } from "../../../core/json/json-parts.ts";
 import type { KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
 import type { Put } from "../../../core/interface/operation.ts";
 import { isLinearizable } from "../../../core/interface/remote.ts";
@@ -17,18 +18,15 @@ import { jsonOfParts, STREAMED_PAGE, streamPages, valueParts, type Page, type Pa
 import { submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
 import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
-import { checkKey, millisecondsOf } from "../exchange/value.ts";
+import { readValue, tokenIn, ttlMsIn, writeOptions } from "./parameters.ts";
+import { noteIgnored } from "../exchange/ignored.ts";
+import { checkKey } from "../exchange/value.ts";
 
 /** Merges pairs received by POST /replicate. */
 export type MergePairs = (pairs: readonly Pair[]) => Promise<void>;
 
 /** Pairs per write. One write blocks the thread for about 10 ms. */
 const BATCH_PAIRS_MAX = 1_000;
-
-/** The query parameters that each request uses. */
-const PAIR_QUERY: ReadonlySet<string> = new Set(["w", "ttl", "token"]);
-const LIST_QUERY: ReadonlySet<string> = new Set(["w", "ttl"]);
-const DELETE_QUERY: ReadonlySet<string> = new Set(["key", "w", "token"]);
 
 const NOTHING: ReadonlySet<string> = new Set();
 
@@ -41,36 +39,35 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
 
     // POST /store
     async write(c) {
-      const query = c.get("query");
-      const options = writeOptions(query);
-      const ttl = query.get("ttl");
-      const ttlMs = ttl === undefined ? undefined : millisecondsOf(ttl);
-      const { operations, isList, ignored } = operationsIn(await bodies.text(c), bodies.valueBytesMax, ttlMs);
+      const options = writeOptions(c);
+      const token = tokenIn(c);
+      const { operations, isList, ignored } = operationsIn(await bodies.text(c), bodies.valueBytesMax, ttlMsIn(c));
       if (isList) {
+        // A token belongs to one key.
+        if (token !== undefined) noteIgnored(c, "token");
         const copies = await writePairs(keyspace, operations, options, c);
-        return json(c, { stored: operations.length, copies, ignored: ignoredIn(ignored, query, LIST_QUERY) });
+        return json(c, { stored: operations.length, copies, ignored: ignoredIn(c, ignored) });
       }
       const [operation] = operations as [Put];
       // A property after a spread would give each operation its own hidden class in V8, which costs a twentieth of the request.
-      const { copies, tokens } = await submitWrite(keyspace, c, [{ token: query.get("token"), ...operation }], options);
-      return json(c, { key: operation.key, stored: true, copies, token: tokens[0], ignored: ignoredIn(ignored, query, PAIR_QUERY) });
+      const { copies, tokens } = await submitWrite(keyspace, c, [{ token, ...operation }], options);
+      return json(c, { key: operation.key, stored: true, copies, token: tokens[0], ignored: ignoredIn(c, ignored) });
     },
 
     // GET /store/key
     async readKey(c) {
-      return andThen(keyspace.get(await keyIn(c, bodies)), (value) =>
+      return andThen(readValue(keyspace, c, await keyIn(c, bodies)), (value) =>
         value === undefined ? json(c, NOT_FOUND, 404) : jsonOfParts(c, ["{", ...valueParts(value), "}"]),
       );
     },
 
     // DELETE /store/key
     async removeKey(c) {
-      const query = c.get("query");
       const key = await keyIn(c, bodies);
-      const operation = { kind: "delete", key, token: query.get("token") } as const;
-      const { changed, copies, tokens } = await submitWrite(keyspace, c, [operation], writeOptions(query));
+      const operation = { kind: "delete", key, token: tokenIn(c) } as const;
+      const { changed, copies, tokens } = await submitWrite(keyspace, c, [operation], writeOptions(c));
       if (changed[0] !== true) return json(c, NOT_FOUND, 404);
-      return json(c, { key, deleted: true, copies, token: tokens[0], ignored: ignoredIn(NOTHING, query, DELETE_QUERY) });
+      return json(c, { key, deleted: true, copies, token: tokens[0], ignored: ignoredIn(c) });
     },
 
     // GET /store
@@ -122,9 +119,9 @@ async function withPosition(written: Promise<KvReceipt>, some: readonly Put[], b
 }
 
 /** The ignored properties and parameters, if there are any. */
-function ignoredIn(properties: ReadonlySet<string>, query: ReadonlyMap<string, string>, known: ReadonlySet<string>): string[] | undefined {
+function ignoredIn(c: HttpContext, properties = NOTHING): string[] | undefined {
   const ignored = new Set(properties);
-  for (const name of query.keys()) if (!known.has(name)) ignore(ignored, name);
+  for (const name of c.get("ignored") ?? []) ignore(ignored, name);
   return ignored.size === 0 ? undefined : [...ignored];
 }
 
@@ -140,15 +137,8 @@ async function keyIn(c: HttpContext, bodies: Bodies): Promise<string> {
   const parsed = parsePair(text, { valueNeeded: false });
   if (!parsed.ok) throw badJson(parsed);
   checkKey(parsed.key);
+  for (const name of membersOf(text)?.keys() ?? []) if (name !== "key") noteIgnored(c, name);
   return parsed.key;
-}
-
-function writeOptions(query: ReadonlyMap<string, string>): KvWriteOptions {
-  const w = query.get("w");
-  if (w === undefined) return {};
-  if (!/^[1-9][0-9]{0,3}$/.test(w))
-    throw new HttpError(400, `"w" is ${JSON.stringify(w)}; it must be the number of nodes that have to store the write: 1 or more`);
-  return { copies: Number(w) };
 }
 
 /** The whole store as one array. */

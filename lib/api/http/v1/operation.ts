@@ -12,6 +12,7 @@ import type { CommandContext } from "../../commands/command.ts";
 import { keyOf, type Handler, type HttpContext } from "../exchange/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
 import type { Bodies } from "../exchange/body.ts";
+import { noteIgnoredHeaders } from "../exchange/ignored.ts";
 import type { RingApi } from "../peer/ring.ts";
 import type { NodeEvents } from "./node-events.ts";
 import type { PrimaryAdmin } from "../operator.ts";
@@ -91,9 +92,11 @@ export interface Operation extends Omit<OperationOptions<Fields, Fields>, "handl
 export function createOperation<const Q extends Fields, const H extends Fields>(options: OperationOptions<Q, H>): Operation {
   const querySchema = v.strictObject(options.query);
   const headersSchema = v.object(options.headers);
+  const isUsed = (header: string): boolean => Object.hasOwn(options.headers, header);
   return {
     ...options,
     handle(c) {
+      noteIgnoredHeaders(c, isUsed);
       const query = parse(querySchema, Object.fromEntries(c.get("query")), (name) => queryField(name, options.query));
       const headers = parse(headersSchema, c.env.incoming.headers, (name) => ({ field: name }));
       return options.handle(c, { key: keyOf(c), query, headers });

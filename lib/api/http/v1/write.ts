@@ -8,6 +8,7 @@ import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { HttpContext } from "../exchange/context.ts";
 import { blameOperation, CLOSE, HttpError, httpErrorOf } from "../../../net/http/errors.ts";
+import { noteIgnored, noteIgnoredHeaders } from "../exchange/ignored.ts";
 import { json } from "../exchange/response.ts";
 import { submitWrite } from "../exchange/submit-write.ts";
 import { BODY_BYTES_MAX } from "../../../net/http/limits.ts";
@@ -102,8 +103,11 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
     handle(c, { key, query, headers }) {
       rejectBody(c);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      if (query.lost) return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query, c);
-      return write(keyspace, { kind: "delete", key, token: query.token ?? headers["concord-token"], condition }, query, c);
+      const token = query.token ?? headers["concord-token"];
+      if (!query.lost) return write(keyspace, { kind: "delete", key, token, condition }, query, c);
+      if (query.token !== undefined) noteIgnored(c, "token");
+      noteIgnoredHeaders(c, () => false);
+      return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query, c);
     },
   });
 

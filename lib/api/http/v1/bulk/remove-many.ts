@@ -54,6 +54,12 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
       let after = cursor === undefined ? undefined : decodeCursor(cursor, scope);
       let deleted = 0;
       let copies = Infinity;
+      // This node may lack keys that a quorum holds.
+      const isCaughtUp =
+        w === 1 ||
+        keyspace.isOneServer ||
+        !keyspace.sources.covering(prefix).includes(keyspace.sources.local) ||
+        (await keyspace.kv.catchUp(w));
       const nextPage = keyspace.pager({
         prefix,
         limit: STEP_KEYS,
@@ -84,6 +90,8 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
         // `unavailable` would tell the client that nothing was deleted.
         throw error instanceof ConcordError && error.code === "unavailable" ? errorOfSplitWrite([error], deleted) : error;
       }
+      if (!isCaughtUp)
+        throw new ConcordError("too-few-copies", `${deleted} keys are deleted, but this node could not list the keys of ${w} nodes`);
       const next = after === undefined ? undefined : encodeCursor(after, scope);
       return json(c, { deleted, copies: copies === Infinity ? 1 : copies, cursor: next });
     },

@@ -13,6 +13,8 @@ const optional = (description: string) => v.optional(text(description));
 
 const w = optional("How many nodes must store the write before the response is sent. Default: 1.");
 const token = optional("The token from an earlier response for this key. The write replaces only the values that it covers.");
+const r = optional("How many nodes are read, including this one. Default: 1.");
+const seen = optional("The token from an earlier response for this key. The value is at least as new, or the status is 503.");
 const ttl = optional("Seconds until the value expires; fractions are allowed. Default: no expiry.");
 
 const pair = v.object({ key: v.string(), value: v.pipe(v.unknown(), v.description("Any JSON.")), ttl: v.optional(v.number()) });
@@ -88,7 +90,11 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
     "Reads a value",
     "'localhost:8001/store/key?key=hello'",
     { description: "The value.", schema: shown },
-    { description: 'The key may also come as the body {"key":"hello"}.', query: { key: optional("The key.") }, errorStatuses: [400, 404] },
+    {
+      description: 'The key may also come as the body {"key":"hello"}.',
+      query: { key: optional("The key."), r, token: seen },
+      errorStatuses: [400, 404, 503],
+    },
   ),
   "DELETE /store/key": describe(
     "Deletes a key",
@@ -114,19 +120,24 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
     "Creates a key that does not exist yet",
     `localhost:8001/key -d '{"key1":"value1"}'`,
     { description: "The pair.", schema: oneMember },
-    { description: "409 when this node holds the key already.", body: jsonBody(oneMember), errorStatuses: [400, 413, 503, 507] },
+    {
+      description: "409 when this node holds the key already.",
+      query: { w, ttl },
+      body: jsonBody(oneMember),
+      errorStatuses: [400, 413, 503, 507],
+    },
   ),
   "GET /key/{key}": describe(
     "Reads a pair",
     "localhost:8001/key/key1",
     { description: "The pair.", schema: oneMember },
-    { errorStatuses: [404] },
+    { query: { r, token: seen }, errorStatuses: [400, 404, 503] },
   ),
   "DELETE /key/{key}": describe(
     "Deletes a pair",
     "-X DELETE localhost:8001/key/key1",
     { description: "Deleted.", schema: v.object({ message: v.string() }) },
-    { errorStatuses: [404, 503, 507] },
+    { query: { w, token }, errorStatuses: [400, 404, 503, 507] },
   ),
   "POST /join": describe(
     "Adds a running node to the cluster",

@@ -146,6 +146,9 @@ export function createChangeMembers({ commands, bodies, members }: OperationDeps
       // etcd has stored a write on a majority when it answers.
       const copies = isLinearizable(commands.keyspace.sources.of(stored)) ? 1 : query.w;
       if (copies > nodes) throw new HttpError(400, `w is ${copies}, but this node knows of only ${nodes}`, { field: "w" });
+      // A removal, or a change of a list's element, acts on the members that the holder has. The check merges them from a quorum.
+      if (copies > 1 && (request.remove.length > 0 || (request.type === "list" && request.set.some((member) => "id" in member))))
+        await commands.keyspace.write([{ kind: "check", key: stored }], { copies, client: c.env.client });
       const sinceMs = performance.now();
       const result = await run<ChangeResult>({ ...commands, client: c.env.client }, CHANGE_MEMBERS, stored, request);
       if (copies > 1) await awaitCopies(commands, stored, copies, sinceMs);

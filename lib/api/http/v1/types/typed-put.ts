@@ -82,9 +82,9 @@ async function attemptPut({ keyspace, commands }: OperationDeps, put: Put, type:
 }
 
 /** Checks the condition in order with the client's other writes. */
-async function isMet(keyspace: Keyspace, key: string, condition: Condition, { client }: WriteOptions): Promise<boolean> {
+async function isMet(keyspace: Keyspace, key: string, condition: Condition, options: WriteOptions): Promise<boolean> {
   try {
-    await keyspace.write([{ kind: "check", key, condition }], { client });
+    await keyspace.write([{ kind: "check", key, condition }], options);
     return true;
   } catch (error) {
     if (isConditionFailed(error)) return false;
