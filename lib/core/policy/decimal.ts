@@ -49,6 +49,25 @@ export function textOfDecimal({ units, places }: Decimal): string {
   return `${units < 0n ? "-" : ""}${digits.slice(0, -places)}.${digits.slice(-places)}`;
 }
 
+/** Compares two JSON numbers exactly, however many digits they have. The result is negative if `a` is less. */
+export function compareNumbers(a: string, b: string): number {
+  const [x, y] = [scientificOf(a), scientificOf(b)];
+  if (x.sign !== y.sign || x.sign === 0) return x.sign - y.sign;
+  if (x.exponent !== y.exponent) return x.exponent < y.exponent ? -x.sign : x.sign;
+  const length = Math.max(x.digits.length, y.digits.length);
+  const [xDigits, yDigits] = [x.digits.padEnd(length, "0"), y.digits.padEnd(length, "0")];
+  if (xDigits === yDigits) return 0;
+  return xDigits < yDigits ? -x.sign : x.sign;
+}
+
+/** The number is `sign * 0.digits * 10^exponent`, and its first digit is not 0. */
+function scientificOf(json: string): { readonly sign: number; readonly digits: string; readonly exponent: bigint } {
+  const [, minus, whole = "", fraction = "", exponent = "0"] = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?/.exec(json) ?? [];
+  const digits = (whole + fraction).replace(/^0+/, "");
+  const sign = minus === "-" ? -1 : 1;
+  return { sign: digits === "" ? 0 : sign, digits, exponent: BigInt(exponent) + BigInt(digits.length - fraction.length) };
+}
+
 function normalise(units: bigint, places: number): Decimal {
   let rest = units;
   let left = places;

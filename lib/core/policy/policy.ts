@@ -14,6 +14,7 @@
  */
 import { isExpired, latestOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { validateJson } from "../json/json.ts";
+import { compareNumbers } from "./decimal.ts";
 import { withUnitedHyperLogLogs } from "./hyperloglog.ts";
 import { CONTENT_TYPE_PREFIX, type PolicyName } from "./names.ts";
 import { FORMATS, isStored, policyOf, textOf, type PolicyWrite, type Stored } from "./stored.ts";
@@ -83,10 +84,9 @@ function extremeOf(policy: "max" | "min", siblings: Siblings): Sibling | undefin
   let best: Sibling[] = [];
   for (const sibling of siblings) {
     if (sibling.contentType !== "" || !isNumber(textOf(sibling).trim())) return undefined;
-    const number = Number(textOf(sibling));
-    const bestNumber = best.length === 0 ? number : Number(textOf(best[0]!));
-    if (number === bestNumber) best.push(sibling);
-    else if (number > bestNumber === (policy === "max")) best = [sibling];
+    const order = best.length === 0 ? 0 : compareNumbers(textOf(sibling).trim(), textOf(best[0]!).trim());
+    if (order === 0) best.push(sibling);
+    else if (order > 0 === (policy === "max")) best = [sibling];
   }
   return latestOf(best, 0);
 }

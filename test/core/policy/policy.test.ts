@@ -130,6 +130,44 @@ test("max and min: show the greatest or least sibling, and a write that has seen
   }
 });
 
+/** What each policy shows for concurrent numbers with these texts. The last one is the latest. */
+function extremesOf(...texts: string[]): string[] {
+  const siblings = texts.map((text, at) =>
+    createSibling({ incarnation: String(at).repeat(8), counter: 1 }, { value: Buffer.from(text), stamp: { ms: at, tick: 0 } }),
+  );
+  return (["min", "max"] as const).map((policy) => Buffer.from(show(policy, siblings, 0)!.value).toString());
+}
+
+test("max and min: numbers that round to the same double are told apart", (t) => {
+  for (const ascending of [
+    ["1800000000000000012", "1800000000000000057"],
+    ["0.1", "0.10000000000000000001"],
+    ["-2e400", "-1e400"],
+    ["0", "1e-400"],
+    ["9e99999999999999999998", "1e99999999999999999999"],
+  ]) {
+    t.deepEqual(extremesOf(...ascending), ascending);
+    t.deepEqual(extremesOf(...ascending.toReversed()), ascending);
+  }
+  t.deepEqual(extremesOf("0", "-0.0e5"), ["-0.0e5", "-0.0e5"], "the latest of equal numbers");
+});
+
+test("max and min: the order is that of the exact values, however they are spelled", (t) => {
+  const PLACES = 25;
+  const spell = (units: bigint, shift: number): string => {
+    const digits = String(units < 0n ? -units : units).padStart(shift + 1, "0");
+    const number = shift === 0 ? digits : `${digits.slice(0, -shift)}.${digits.slice(-shift)}`;
+    return `${units < 0n ? "-" : ""}${number}e${shift - PLACES}`;
+  };
+  const units = fc.bigInt({ min: -(10n ** 30n), max: 10n ** 30n });
+  const shift = fc.nat(40);
+  const property = fc.property(units, fc.oneof(fc.bigInt({ min: -2n, max: 2n }), units), shift, shift, (first, step, one, other) => {
+    const [a, b] = [spell(first, one), spell(first + step, other)];
+    assert.deepEqual(extremesOf(a, b), [step > 0n ? a : b, step < 0n ? a : b]);
+  });
+  holds(t, property, { numRuns: 1_000 });
+});
+
 test("max: falls back to the latest value if a sibling is not a number", (t) => {
   const [a, b] = pair("max");
   a.put("many", { ms: 9 });
