@@ -125,6 +125,13 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Renew it with concord certs. Nodes load new certificates without a restart."
+      - alert: ConcordRenewalRefused
+        expr: concord_certificate_renewal_refused == 1
+        for: 10m
+        labels: { severity: look }
+        annotations:
+          summary: "{{ $labels.instance }} has not loaded its new certificate ({{ $labels.reason }})"
+          description: "concord doctor says why. Fix the files before the node restarts, because a start uses them as they are."
       - alert: ConcordClockOff
         expr: abs(concord_clock_offset_seconds) > 60
         for: 10m

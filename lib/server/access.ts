@@ -14,7 +14,7 @@ import { nonLocalReason } from "../net/auth/own-machine.ts";
 import type { Log } from "../core/ports.ts";
 import type { ConnectionAccess } from "../api/redis/login.ts";
 import type { HttpTransportOptions } from "../net/transport/http.ts";
-import { openCertificate } from "./certificate.ts";
+import { openCertificate, type CertificateUser, type RenewalFault } from "./certificate.ts";
 import { Reloadable } from "./reloadable.ts";
 import { createDenials } from "./observability/denials.ts";
 
@@ -40,11 +40,13 @@ export interface NodeAccess {
   /** Fields for GET /status. */
   about(): Readonly<Record<string, unknown>>;
   /** Starts reloading the files when they change. */
-  follow(log: Log, server: Pick<HttpServer, "renew" | "abortResponses">, redis: { recheckTokens(): void }): void;
+  follow(log: Log, server: Pick<HttpServer, "renew" | "abortResponses">, redis: { recheckTokens(): void }, user: CertificateUser): void;
   /** Problems that need the operator's attention. */
   attention(): readonly string[];
   /** When the certificate expires. Undefined without TLS. */
   readonly certificateUntilMs: number | undefined;
+  /** Why the certificate on disk is not in use. */
+  readonly renewalFault: RenewalFault | undefined;
   stop(): void;
 }
 
@@ -96,7 +98,10 @@ export function openAccess(options: NodeAccessOptions): NodeAccess {
     get certificateUntilMs() {
       return tls?.value.untilMs;
     },
-    follow(log, server, redis) {
+    get renewalFault() {
+      return tls?.fault;
+    },
+    follow(log, server, redis, user) {
       for (const [path, what] of [
         [clusterKeyFile, KEY],
         [tokenFile, TOKENS],
@@ -111,7 +116,7 @@ export function openAccess(options: NodeAccessOptions): NodeAccess {
         server.abortResponses((request) => incoming?.isTokenRevoked(request) === true);
         redis.recheckTokens();
       });
-      tls?.follow(log, (renewed) => server.renew(renewed));
+      tls?.follow(log, user, (renewed) => server.renew(renewed));
     },
     stop() {
       for (const current of [keys, tokens, tls]) current?.stop();

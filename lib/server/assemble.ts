@@ -153,7 +153,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   server.serve(app, (text) => log.write("warn", text));
   server.setOtherProtocolHandler?.(redis.accept);
   server.setGrpcHandler?.(grpc.handle);
-  access.follow(log, server, redis);
+  access.follow(log, server, redis, { address, isClient: () => replica.membership.members().length > 0 || options.mqtt !== undefined });
   runner.store.keyEvents.flags = options.notifyKeyspaceEvents ?? "";
   startTicking(node, resources, options);
 

@@ -10,8 +10,8 @@ export interface ReloadableOptions<T> {
   readonly what: string;
   readonly paths: readonly string[];
   readonly everyMs: number | undefined;
-  /** Throws if the files are invalid. `before` is the current value, or undefined at startup. */
-  read(before?: T): T;
+  /** Throws if the files are invalid. */
+  read(): T;
 }
 
 export class Reloadable<T> {
@@ -20,13 +20,14 @@ export class Reloadable<T> {
   problem: string | undefined;
   readonly #options: ReloadableOptions<T>;
   readonly #files: FileWatch;
-  #onChange: () => void = () => undefined;
+  #reload: () => Promise<void> = () => Promise.resolve();
+  #lastReload = Promise.resolve();
 
   /** Throws what `read` throws. */
   constructor(options: ReloadableOptions<T>) {
     this.#options = options;
     // Start watching before the first read, so that no change is missed.
-    this.#files = watchFiles(options.paths, () => this.#onChange(), options.everyMs);
+    this.#files = watchFiles(options.paths, () => this.reload(), options.everyMs);
     try {
       this.value = options.read();
     } catch (error) {
@@ -35,20 +36,28 @@ export class Reloadable<T> {
     }
   }
 
-  /** Starts reloading on changes, and logs each reload. */
-  follow(log: Log, onReloaded: (value: T) => void = () => undefined): void {
+  /** Starts reloading on changes, and logs each reload. `check` rejects if a new value must not replace the current one. */
+  follow(log: Log, onReloaded: (value: T) => void = () => undefined, check?: (value: T) => Promise<void>): void {
     const { what } = this.#options;
-    this.#onChange = () => {
+    this.#reload = async () => {
       try {
-        this.value = this.#options.read(this.value);
+        const value = this.#options.read();
+        await check?.(value);
+        this.value = value;
         this.problem = undefined;
-        onReloaded(this.value);
+        onReloaded(value);
         log.write("info", `${what} has changed and was reloaded`);
       } catch (error) {
-        this.problem = `${error instanceof Error ? error.message : String(error)}; ${what} was not reloaded`;
-        log.write("warn", this.problem);
+        const problem = `${error instanceof Error ? error.message : String(error)}; ${what} was not reloaded`;
+        if (problem !== this.problem) log.write("warn", problem);
+        this.problem = problem;
       }
     };
+  }
+
+  /** Reads the files again, after any reload that is under way. */
+  reload(): void {
+    this.#lastReload = this.#lastReload.then(() => this.#reload());
   }
 
   stop(): void {

@@ -37,6 +37,7 @@ const FAULTS: Readonly<Record<string, readonly [metric: string, value: number]>>
   ConcordKeysLost: ["concord_lost_keys", 1],
   ConcordNoBackup: ["concord_backup_failed", 1],
   ConcordCertificateEnds: ["concord_certificate_expiry_timestamp_seconds", 20 * 86_400],
+  ConcordRenewalRefused: ["concord_certificate_renewal_refused", 1],
   ConcordClockOff: ["concord_clock_offset_seconds", -90],
 };
 

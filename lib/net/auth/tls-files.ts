@@ -52,21 +52,6 @@ export function readTlsCa(path: string): string {
   }
 }
 
-/** Why peers will reject this well-formed certificate. Undefined if they will accept it. */
-export function certificateProblem({ cert, ca }: TlsTexts, nowMs: number): string | undefined {
-  const [own, ...intermediates] = certificatesIn(cert);
-  if (own === undefined) return "it is empty";
-  if (nowMs > expiryOf(own)) return `it expired on ${own.validTo}`;
-  if (nowMs < Date.parse(own.validFrom)) return `it is not valid until ${own.validFrom}`;
-  // The file may contain intermediate certificates, each signed by the next.
-  const last = intermediates.reduce((signed, next) => (isSignedBy(signed, next) ? next : signed), own);
-  return certificatesIn(ca).some((one) => isSignedBy(last, one)) ? undefined : "it is not signed by the CA";
-}
-
-function isSignedBy(signed: X509Certificate, signer: X509Certificate): boolean {
-  return signed.checkIssued(signer) && signed.verify(signer.publicKey);
-}
-
 /** X509Certificate only parses the first certificate of a file. */
 function certificatesIn(pem: string): X509Certificate[] {
   const texts = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [pem];

@@ -2,6 +2,7 @@
 import { statSync } from "node:fs";
 import { dirname } from "node:path";
 import { diskSpace } from "../../storage/disk-space.ts";
+import { RENEWAL_FAULTS, type RenewalFault } from "../certificate.ts";
 import type { HttpServer } from "../../net/listener/server.ts";
 import { LATENCY_BOUNDS_S, type RouteMeter } from "../../net/listener/meter.ts";
 import type { Clock } from "../../core/ports.ts";
@@ -29,6 +30,7 @@ export interface MetricsDeps {
   readonly isReady: () => boolean;
   /** Undefined without a certificate. */
   readonly certificateUntilMs: () => number | undefined;
+  readonly renewalFault: () => RenewalFault | undefined;
   readonly grpc: Pick<GrpcEndpoint, "counts">;
   readonly redis: Pick<RedisServer, "connections" | "counts">;
   /** The metrics of the node's parts. */
@@ -287,7 +289,7 @@ function storeMetrics({ stores, counters, file }: MetricsDeps): Family[] {
   ];
 }
 
-function processMetrics({ version, node, isReady, certificateUntilMs }: MetricsDeps, lag: LoopLag): Family[] {
+function processMetrics({ version, node, isReady, certificateUntilMs, renewalFault }: MetricsDeps, lag: LoopLag): Family[] {
   return [
     {
       kind: "gauge",
@@ -302,6 +304,16 @@ function processMetrics({ version, node, isReady, certificateUntilMs }: MetricsD
       name: "concord_certificate_expiry_timestamp_seconds",
       help: "Expiry time of this node's certificate or its CA, whichever is earlier, in Unix seconds.",
       read: () => samplesOf(certificateUntilMs()),
+    },
+    {
+      kind: "gauge",
+      name: "concord_certificate_renewal_refused",
+      help: "1 if the certificate on disk is not in use: its files are invalid, or it fails as a server, as a client or for the node's name.",
+      labels: ["reason"],
+      read: () =>
+        certificateUntilMs() === undefined
+          ? []
+          : RENEWAL_FAULTS.map((reason) => ({ labels: { reason }, value: Number(reason === renewalFault()) })),
     },
     gauge("concord_inbox_length", "Messages and writes waiting to be processed.", () => node.backlog.inbox),
     gauge("concord_waiting_writes", "Client writes in progress.", () => node.backlog.writes),

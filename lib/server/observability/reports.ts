@@ -34,7 +34,7 @@ export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "n
   readonly keyspace: Keyspace;
   readonly runner: CommandRunner;
   readonly links: HttpLinks;
-  readonly access: Pick<NodeAccess, "certificateUntilMs">;
+  readonly access: Pick<NodeAccess, "certificateUntilMs" | "renewalFault">;
   readonly time: NodeTime;
   readonly lineOf: (event: ReplicaEvent) => Line | undefined;
   readonly notReady: () => string | undefined;
@@ -64,6 +64,7 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
     families: parts.families,
     file: folder === undefined ? undefined : join(folder, DATA_FILE),
     certificateUntilMs: () => access.certificateUntilMs,
+    renewalFault: () => access.renewalFault,
   });
   parts.add({ onEvent: logEvent }, history, metrics);
 
