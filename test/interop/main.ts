@@ -13,6 +13,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<{ readonly section: Sectio
   locks: () => import("./locks.ts"),
   mqtt: () => import("./mqtt.ts"),
   package: () => import("./package.ts"),
+  runtimes: () => import("./runtimes.ts"),
   "redis-suite": () => import("./redis-suite.ts"),
 };
 

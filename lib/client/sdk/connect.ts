@@ -8,6 +8,7 @@ import { createConnection } from "./connection.ts";
 import { ClientError } from "./error.ts";
 import { goingToHolders } from "./holders.ts";
 import { createNodes } from "./nodes.ts";
+import { isBrowser } from "./runtime.ts";
 import type { Connection, ConnectOptions } from "./types.ts";
 import { AS_JAVASCRIPT, AS_TEXT, WITH_STRINGS, type TextOrBytes } from "./value.ts";
 
@@ -93,14 +94,7 @@ export function connect(target: ConnectOptions & { readonly json: "text" }): Con
 export function connect<S = Record<string, unknown>>(target: string | ConnectOptions): Connection<S>;
 export function connect(target: string | ConnectOptions): unknown {
   const options = typeof target === "string" ? { nodes: [target] } : target;
-  const {
-    nodes: addresses,
-    token,
-    timeoutMs = TIMEOUT_MS,
-    json = "parsed",
-    text = "bytes",
-    direct = !("location" in globalThis),
-  } = options;
+  const { nodes: addresses, token, timeoutMs = TIMEOUT_MS, json = "parsed", text = "bytes", direct = !isBrowser() } = options;
   if (addresses.length === 0 || addresses.length > NODES_MAX) {
     throw new ClientError("invalid", `expected 1 to ${NODES_MAX} nodes, got ${addresses.length}`);
   }

@@ -7,6 +7,7 @@
 import { isHandshakeError, TLS_REASONS, tlsCureFor } from "../../net/auth/tls-reason.ts";
 import { ClientError, parseErrorResponse } from "./error.ts";
 import { createGate, type Gate } from "./gate.ts";
+import { isBrowser } from "./runtime.ts";
 import { onAbort } from "./signals.ts";
 import type { ValueCodec } from "./value.ts";
 
@@ -40,7 +41,7 @@ export interface Transport {
 /** Well above a page that contains an 8 MiB value in base64. No node sends more. */
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Rejects with a ClientError or with the signal's reason. */
+/** Rejects with a ClientError, with the signal's reason, or with an error of `fetch` that is not the network's. */
 export async function exchange(transport: Transport, node: string, request: NodeRequest): Promise<Reply> {
   const reply = await gateOf(transport, node).pass(request.signal, () =>
     withDeadline(request.signal, transport.timeoutMs, node, async (signal) => {
@@ -137,7 +138,7 @@ async function withDeadline<T>(
     outer?.throwIfAborted();
     if (error instanceof ClientError) throw error;
     if (timedOut) throw new ClientError("timeout", `no response from ${node} within ${timeoutMs / 1000} s`, { node, mayBeStored: true });
-    throw unreachable(node, error);
+    throw isNetworkError(error) ? unreachable(node, error) : error;
   } finally {
     clearTimeout(timer);
     stop();
@@ -208,6 +209,15 @@ async function* readBody({ body }: Response, signal?: AbortSignal): AsyncGenerat
   }
 }
 
+/**
+ * A standard `fetch` reports the network's errors as TypeErrors, and others give them a code. The rest must pass unchanged: Next.js, for
+ * one, throws through `fetch` to learn that a page is dynamic.
+ */
+function isNetworkError(error: unknown): boolean {
+  const { name = "", code, cause } = (error ?? {}) as { readonly name?: string; readonly code?: unknown; readonly cause?: unknown };
+  return /^(?:Type|Abort|Timeout|Network)Error$/.test(name) || typeof code === "string" || (cause !== undefined && isNetworkError(cause));
+}
+
 function unreachable(node: string, error: unknown): ClientError {
   const cause = error instanceof Error ? (error.cause ?? error) : error;
   const reason =
@@ -233,16 +243,18 @@ function unreachable(node: string, error: unknown): ClientError {
 
 /** For failures that have several possible causes. */
 function guessCure(node: string, code: string): string | undefined {
-  if ("location" in globalThis)
+  if (isBrowser())
     return "If the node runs, it must allow this page with --allow-origin. With TLS, use https://, and import its ca.crt into the browser.";
   const wasHungUp = node.startsWith("http:") && (code === "UND_ERR_SOCKET" || code === "ECONNRESET");
   return wasHungUp ? "If the node runs with --tls-cert, use https://." : undefined;
 }
 
-/** Recognises Node's connect errors. If the host name has several addresses, all of them must have failed. */
+/** Recognises the connect errors of Node.js, Bun and Deno. If the host name has several addresses, all of them must have failed. */
 function neverConnected(cause: unknown): boolean {
-  const { errors, syscall, code } = cause as { errors?: readonly unknown[]; syscall?: unknown; code?: unknown };
+  const { errors, syscall, code, message } = cause as { errors?: readonly unknown[]; syscall?: unknown; code?: unknown; message?: unknown };
   if (errors !== undefined && errors.length > 0) return errors.every(neverConnected);
   if (typeof code === "string" && isHandshakeError(code)) return true;
+  // Deno names the failed step only in its message.
+  if (String(message).includes(": client error (Connect): ")) return true;
   return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }

@@ -109,7 +109,7 @@ function toReadableError(
   if (error instanceof ClientError) return error;
   const { code = "", errors } = error;
   const tlsReason = TLS_REASONS[code];
-  if (tlsReason !== undefined && hadHandshake) return new Error("the connection broke after its TLS handshake");
+  if (tlsReason !== undefined && hadHandshake) return new TypeError("the connection broke after its TLS handshake");
   const syscall = tlsReason === undefined ? error.syscall : "connect";
   return Object.assign(new Error(tlsReason ?? REASONS[code] ?? (error.message || code)), { code, syscall, errors });
 }

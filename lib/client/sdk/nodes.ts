@@ -139,7 +139,7 @@ export function createNodes(
 
 class NotAppliedError extends ClientError {}
 
-/** Any error other than a ClientError is the caller's abort reason, and passes through unchanged. */
+/** Any error other than a ClientError is the caller's abort reason or comes from its `fetch`, and passes through unchanged. */
 function rethrowAs(change: (error: ClientError) => ClientError): (error: unknown) => never {
   return (error) => {
     throw error instanceof ClientError ? change(error) : error;

@@ -184,3 +184,28 @@ test("the client goes straight to a primary that it was not given, follows a han
   t.is(await store.get("n"), count);
   await incrementsAt(listed);
 });
+
+test("an error of fetch that is not the network's passes unchanged, and no other node is tried", async (t) => {
+  const signal = Object.assign(new Error("this page is dynamic"), { digest: "DYNAMIC_SERVER_USAGE" });
+  const asked: string[] = [];
+  const store = connect({ nodes: [CLOSED_URL, OTHER_CLOSED_URL], fetch: (url) => (asked.push(url), Promise.reject(signal)) });
+  await t.throwsAsync(store.get("k"), { is: signal });
+  await t.throwsAsync(store.put("k", 1), { is: signal });
+  await t.throwsAsync(store.watch({ prefix: "" }).opened, { is: signal });
+  t.true(asked.every((url) => url.startsWith(CLOSED_URL)));
+});
+
+test("a write fails over after Deno's error for a refused connection, but not after that for a broken one", async (t) => {
+  const { nodes, second } = await startPair(t, fine);
+  const putAfter = (step: string) => {
+    const error = new TypeError("fetch failed", { cause: new Error(`error sending request for url (${nodes[0]}/): client error ${step}`) });
+    return connect({ nodes, fetch: (url, init) => (url.startsWith(`${nodes[0]}/`) ? Promise.reject(error) : fetch(url, init)) }).put(
+      "k",
+      1,
+    );
+  };
+  t.like(await t.throwsAsync(putAfter("(SendRequest): connection closed before message completed")), { mayBeStored: true });
+  t.is(second.requests, 0);
+  await putAfter("(Connect): tcp connect error: Connection refused (os error 111)");
+  t.is(second.requests, 1);
+});

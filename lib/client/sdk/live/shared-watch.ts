@@ -5,6 +5,7 @@
  * The stream asks for the prefixes of all its watches. When a watch needs another prefix, the stream is opened again after its last event,
  * so the others miss nothing.
  */
+import { isBrowser } from "../runtime.ts";
 import { ClientError } from "../error.ts";
 import type { Nodes } from "../nodes.ts";
 import { onAbort, pause } from "../signals.ts";
@@ -16,7 +17,7 @@ import { Subscription } from "./subscription.ts";
 export type WatchCall = (options?: LiveWatchOptions) => LiveWatch<unknown>;
 
 /** Watches with a stream of their own, on which an unread one costs no memory. The tabs of a browser share its six connections. */
-const OWN_STREAMS_MAX = "location" in globalThis ? 0 : 4;
+const OWN_STREAMS_MAX = isBrowser() ? 0 : 4;
 
 /** Proxies limit a URL to about 8 kB. With more prefixes, the stream asks for their common start. */
 const PREFIXES_CHARS_MAX = 6_000;
