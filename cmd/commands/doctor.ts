@@ -6,7 +6,8 @@
  */
 import { randomUUID } from "node:crypto";
 import { createClient, type NodeReport } from "../../lib/client/sdk/client.ts";
-import { findingsIn, type Finding } from "../../lib/web/run/findings.ts";
+import type { ClientError } from "../../lib/client/sdk/error.ts";
+import { findingsIn, PROBE_PREFIX, type Finding } from "../../lib/web/run/findings.ts";
 import { primariesIn, twoPrimaries } from "../../lib/web/run/primary.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { suggestVoters } from "../../lib/web/run/voters.ts";
@@ -35,6 +36,7 @@ interface StatusDetails {
 
 /** The result of probing a node without an access token. */
 export interface AccessProbe {
+  readonly isReached: boolean;
   readonly isPrimary: boolean;
   readonly reads: Access;
   readonly writes: Access;
@@ -92,35 +94,35 @@ export const doctor = createCommand({
 
 async function probeAccess(node: string, ca: string | undefined): Promise<AccessProbe> {
   const client = createClient({ node, ca, timeoutMs: PROBE_MS });
-  const path = `/v1/kv/concord-doctor-${randomUUID()}`;
+  const path = `/v1/kv/${PROBE_PREFIX}${randomUUID()}`;
   const probe = async (method: string): Promise<Access> => {
     try {
       // The key does not exist, but only an authorised client gets that response.
       await client.request(method, path);
       return "open";
     } catch (error) {
-      // The key's partition is unavailable, which the node only says to an authorised client.
-      if (/partition/.test(String(error))) return "open";
-      return /refused/.test(error instanceof Error ? error.message : "") && !/connection refused/.test(String(error))
-        ? "closed"
-        : "not reached";
+      const { status, code } = ((error as Error).cause ?? {}) as Partial<ClientError>;
+      if (status === undefined || code === "not-a-node") return "not reached";
+      // A node checks access first, so it tells only an authorised client that it cannot serve.
+      return status === 401 || status === 403 ? "closed" : "open";
     }
   };
+  const get = (route: string) => client.request("GET", route).catch(() => undefined);
   try {
-    const reads = await probe("GET");
-    const isPrimary = reads !== "not reached" && (await client.request("GET", "/primary").then(Boolean, () => false));
-    return { reads, writes: await probe("DELETE"), isPrimary };
+    // These routes answer at once, also while requests for keys wait for a primary.
+    const [ping, primary, reads, writes] = await Promise.all([get("/ping"), get("/primary"), probe("GET"), probe("DELETE")]);
+    return { reads, writes, isReached: ping?.text.includes('"pong"') === true, isPrimary: primary?.status === 200 };
   } finally {
     client.close();
   }
 }
 
 /** Whether the node runs, although the node at `queried` reports it as down. */
-function isCutOff({ state, why = "", address }: ClusterNode, { reads }: AccessProbe, queried: string): boolean {
+function isCutOff({ state, why = "", address }: ClusterNode, { isReached }: AccessProbe, queried: string): boolean {
   const isRefused = /^it belongs to cluster|^it led to this node itself|^it runs without --voters|^it runs version/.test(why);
   // From here, another machine's localhost leads to some other node.
   const isElsewhere = isOwnMachine(address) && !isOwnMachine(queried);
-  return state === "down" && reads !== "not reached" && !isRefused && !isElsewhere;
+  return state === "down" && isReached && !isRefused && !isElsewhere;
 }
 
 /** Returns all findings, the serious ones first. */
@@ -206,7 +208,7 @@ function isOwnMachine(address: string): boolean {
   return /^https?:\/\/(?:localhost|127\.[\d.]+|\[::1\])(?:[:/]|$)/.test(address);
 }
 
-export interface Row extends Omit<AccessProbe, "isPrimary"> {
+export interface Row extends Pick<AccessProbe, "reads" | "writes"> {
   readonly name: string;
   readonly address: string;
   readonly state: string;

@@ -16,6 +16,9 @@ export interface Finding {
   readonly button?: { readonly does: "compare"; readonly peer: string } | { readonly does: "several" };
 }
 
+/** The keys that `concord doctor` asks for. A refusal of those has hurt no client. */
+export const PROBE_PREFIX = "concord-doctor-";
+
 const DAY_MS = 86_400_000;
 const CLOCK_MS_MAX = 2_000;
 
@@ -114,12 +117,12 @@ export function fullInMs({ freeBytes, grownBytes }: NonNullable<NodeReport["disk
 }
 
 function rejectionFindings(name: string, { history }: NodeReport, nowMs: number): Finding[] {
-  const [last] = history?.refusals ?? [];
-  if (history === undefined || last === undefined) return [];
-  const { length } = history.refusals;
+  const refusals = history?.refusals.filter(({ key }) => key?.startsWith(PROBE_PREFIX) !== true) ?? [];
+  const [last] = refusals;
+  if (last === undefined) return [];
   const key = last.key === undefined ? "" : ` for the key ${keyText(last.key)}`;
   const text = `The last one was at ${clockTime(last.atMs, nowMs)}${key}: ${sentence(last.why)}`;
-  return [{ what: `${name} refused ${plural(length, "request")} in the last hour`, isBad: false, text }];
+  return [{ what: `${name} refused ${plural(refusals.length, "request")} in the last hour`, isBad: false, text }];
 }
 
 function clockFindings(name: string, { clock }: NodeReport): Finding[] {

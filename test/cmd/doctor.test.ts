@@ -1,0 +1,91 @@
+/** `concord doctor` reports only what is so: in each mode, a healthy cluster and each drill give exactly these findings. */
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import type { ExecutionContext } from "ava";
+import { doctor, type Row } from "../../cmd/commands/doctor.ts";
+import type { ServeOptions } from "../../lib/server/serve.ts";
+import type { Finding } from "../../lib/web/run/findings.ts";
+import { longTest } from "../support/long.ts";
+import { startTimedNode, type TestNode } from "../support/nodes.ts";
+import { freePorts } from "../support/ports.ts";
+import { openProxy } from "../support/proxy.ts";
+import { RING } from "../support/rings.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
+import { runCommand } from "./terminal.ts";
+
+const NAMES = ["n1", "n2", "n3"];
+const DOWN = "n3 has been down";
+const SPLIT = "A network split separates n1 from n2 and n3";
+const SHORT = "8 of 8 partitions are short of copies";
+const ADVICE = "These nodes could use voters";
+
+/** The findings at n1: in a healthy cluster, when n3 has stopped, when no node reaches another, and after that. */
+interface Mode extends Record<"healthy" | "stopped" | "split" | "healed", readonly string[]> {
+  readonly options: Partial<ServeOptions>;
+}
+
+const MODES: Record<string, Mode> = {
+  "the default mode": { options: {}, healthy: [], stopped: [DOWN], split: [SPLIT], healed: [] },
+  "a ring": { options: { ...RING, copies: 3 }, healthy: [], stopped: [DOWN, SHORT], split: [SPLIT, SHORT], healed: [] },
+  "a primary": {
+    options: { primary: true },
+    healthy: [ADVICE],
+    stopped: [DOWN, ADVICE],
+    split: ["n1, n2 and n3 are primaries at the same time", SPLIT, "The primary n1 has no second copy", ADVICE],
+    healed: ["There were two primaries", ADVICE],
+  },
+  voters: {
+    options: { voters: NAMES },
+    healthy: [],
+    stopped: [DOWN, "One more failure stops the cluster"],
+    split: [SPLIT, "n1 refuses requests"],
+    healed: [],
+  },
+};
+
+/** Waits for the nodes to notice a change. A lasting difference fails the assertion, which shows it. */
+async function expectFindings(t: ExecutionContext, { url }: TestNode, expected: readonly string[], drill: string): Promise<void> {
+  let found: string[] = [];
+  let rows: Row[] = [];
+  const isExpected = async (): Promise<boolean> => {
+    const report = JSON.parse((await runCommand(doctor, [`--node=${url}`, "--json"])).stdout) as { looks: Finding[]; nodes: Row[] };
+    // This machine's disk may really be nearly full.
+    found = report.looks.map(({ what }) => what.replace(/ since .*/, "")).filter((what) => !what.endsWith("nearly full"));
+    rows = report.nodes;
+    return isDeepStrictEqual(found, expected);
+  };
+  await waitFor(drill, isExpected).catch(() => undefined);
+  t.deepEqual(found, [...expected], drill);
+  t.false(
+    rows.some(({ reads, writes }) => reads === "closed" || writes === "closed"),
+    `${drill}: no node asks for an access token`,
+  );
+}
+
+for (const [name, mode] of Object.entries(MODES))
+  longTest(`${name}: doctor finds exactly what each drill has broken`, async (t) => {
+    const [home, ports] = [await temporaryFolder(t), await freePorts(3)];
+    const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
+    const peers = proxies.map(({ url }) => url);
+    const start = (at: number) => {
+      const place = { name: NAMES[at]!, folder: join(home, NAMES[at]!), port: ports[at]!, address: peers[at] };
+      return startTimedNode(t, { ...place, peers, pingEveryMs: 1_000, ...mode.options });
+    };
+    const [first, , third] = (await Promise.all([0, 1, 2].map(start))) as [TestNode, TestNode, TestNode];
+    await expectFindings(t, first, mode.healthy, "healthy");
+    await first.keys.write([{ key: "k", value: Buffer.from("1") }]);
+
+    await third.stop();
+    await expectFindings(t, first, mode.stopped, "a dead machine");
+    await rm(join(home, "n3"), { recursive: true });
+    await start(2);
+    await expectFindings(t, first, mode.healthy, "its empty replacement");
+
+    // Doctor's own requests still pass, as from a machine that reaches all sides.
+    for (const proxy of proxies) proxy.begin({ kind: "refuse requests", matching: /^\w+ \/(?:peer|status)/ });
+    await expectFindings(t, first, mode.split, "a split");
+    for (const proxy of proxies) proxy.end();
+    await expectFindings(t, first, mode.healed, "the end of the split");
+  });
