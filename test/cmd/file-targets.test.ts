@@ -67,3 +67,13 @@ test("siblings and fields expire one by one, and a value that only looks like a 
   t.is(after5s('"value":{"a":1},"fieldTtls":{"a":1}}'), undefined);
   t.is(after5s('"value":{"ttl":1.0}}'), '"value":{"ttl":1.0}}');
 });
+
+test("a refused key of another database is shown as the user wrote it", async (t) => {
+  const { url } = await startTestNode(t, { valueBytesMax: 1_024 });
+  const options = { stdin: JSON.stringify({ big: "x".repeat(2_000), ["k".repeat(1_020)]: 1 }) };
+  const args = ["-", "--format=json", "--database=5", `--node=${url}`];
+  const { stdout } = await runCommand(importCommand, args, options);
+  t.regex(stdout, /refused: .*key "big", database 5: /);
+  t.notRegex(stdout, /\u{10ffff}/u);
+  t.like(JSON.parse(String((await runWithStreams(importCommand, [...args, "--json"], options)).bytes)).bad[0], { key: "big", database: 5 });
+});

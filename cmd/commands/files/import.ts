@@ -186,8 +186,10 @@ function print(result: Result, { format }: Input, flags: Flags, { stdout }: Term
   stdout.write(`${flags["dry-run"] ? "dry run: " : ""}${parts.join(", ")}\n`);
 }
 
-function describe({ line, key, why }: Rejection): string {
+function describe({ line, key, database, why }: Rejection): string {
   const named = key === undefined ? "" : `key ${JSON.stringify(key.length > 100 ? `${key.slice(0, 100)}…` : key)}`;
-  const place = [line > 0 ? `line ${line}` : "", named].filter((part) => part !== "").join(", ");
+  const place = [line > 0 ? `line ${line}` : "", named, database === undefined ? "" : `database ${database}`]
+    .filter((part) => part !== "")
+    .join(", ");
   return place === "" ? why : `${place}: ${why}`;
 }

@@ -2,6 +2,7 @@
 import { isRecord, toImportLine, type ImportRecord, type Parsed, type Rejection } from "../../../lib/client/formats/records.ts";
 import type { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { partsOf, type Parts } from "../../../lib/client/formats/collection-parts.ts";
+import { splitDatabase } from "../../../lib/core/data/reserved-keys.ts";
 import { loadParts, refusalOf } from "./load-parts.ts";
 import { createRequests, type ImportMode, type RequestOptions } from "./requests.ts";
 
@@ -45,6 +46,12 @@ const REJECTIONS_MAX = 1_000;
 
 const TOO_LARGE = "the record is over 16 MiB, which is more than a node accepts";
 
+/** A stored key begins with the internal prefix of its database. */
+function withDatabase(stored: string): Pick<Rejection, "key" | "database"> {
+  const { database, key } = splitDatabase(stored);
+  return database > 0 ? { key, database } : { key: stored };
+}
+
 export function createLoader(options: LoadOptions): Loader {
   const { keys } = options;
   const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, repeated: 0, refused: 0, rejections: [], ignored: new Set() };
@@ -62,7 +69,8 @@ export function createLoader(options: LoadOptions): Loader {
   };
   const refuse = (rejection: Rejection): void => {
     tally.refused++;
-    if (tally.rejections.push(rejection) >= 2 * REJECTIONS_MAX) trimRejections();
+    const shown = rejection.key === undefined ? rejection : { ...rejection, ...withDatabase(rejection.key) };
+    if (tally.rejections.push(shown) >= 2 * REJECTIONS_MAX) trimRejections();
   };
 
   const send = async (sent: readonly ImportRecord[], body: string): Promise<void> => {

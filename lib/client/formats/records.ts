@@ -12,6 +12,8 @@ export interface ImportRecord {
 export interface Rejection {
   readonly line: number;
   readonly key?: string | undefined;
+  /** Absent for database 0. */
+  readonly database?: number;
   readonly why: string;
 }
 
