@@ -42,7 +42,7 @@ const layers = {
   agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts", "lib/storage/atomic-file.ts"], node: true },
   storage: { from: ["core"], node: true },
   runtime: { from: ["core"], node: true },
-  "net/auth": { from: ["core", "lib/storage/atomic-file.ts"], node: true },
+  "net/auth": { from: ["core", "lib/storage/atomic-file.ts", "lib/storage/make-folders.ts"], node: true },
   "net/transport": { from: ["core", "net/auth"], node: true },
   "net/http": { from: ["core"] },
   "net/listener": { from: ["core", "net/auth", "net/http"], node: true },
@@ -99,7 +99,7 @@ const layers = {
   cmd: {
     from: [
       ...["server", "api/http", "net/http", "net/listener", "net/auth", "client/sdk", "client/formats", "cluster/config", "sim"],
-      ...["lib/core/errors.ts", "lib/core/policy/names.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
+      ...["lib/core/errors.ts", "lib/core/system-errors.ts", "lib/core/policy/names.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
       ...["lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts", "lib/runtime/install-command.ts", "lib/runtime/log.ts"],
       ...["lib/core/collections/groups/json.ts", "lib/core/collections/groups/members.ts", "lib/core/collections/stream-records.ts"],
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],

@@ -10,7 +10,9 @@ import { HELP_FLAG } from "./cli/arguments.ts";
 import type { Command, Terminal } from "./cli/command.ts";
 import { loadEnvFiles } from "./cli/env-file.ts";
 import { environmentName, readVariable, unknownVariables } from "./cli/environment.ts";
-import { EXIT, Failure, usageFailure } from "./cli/exit.ts";
+import { ConcordError } from "../lib/core/errors.ts";
+import { fileError, systemError } from "../lib/core/system-errors.ts";
+import { EXIT, Failure, filesFailure, usageFailure } from "./cli/exit.ts";
 import { renderHelp } from "./cli/help.ts";
 import { suggest } from "./cli/suggest.ts";
 import { createPaint, printable } from "./cli/terminal.ts";
@@ -91,16 +93,31 @@ function subCommand(name: string, description: string, load: () => Promise<Comma
     meta: { description },
     async run({ args }) {
       prefix = `concord ${name}`;
-      for (const stream of [stdout, stderr]) {
-        // As in `concord ls | head`. A part of a backup is of no use, though.
-        const onClosed = name === "backup" ? EXIT.brokenPipe : EXIT.done;
-        stream.on("error", ({ code }: NodeJS.ErrnoException) => code === "EPIPE" && !SERVERS.includes(name) && process.exit(onClosed));
-      }
+      // A server outlives its log.
+      for (const stream of [stdout, stderr])
+        stream.on("error", (error: Error) => SERVERS.includes(name) || onOutputError(name, stream, error));
       const command = await load();
       await warnOfUnknownVariables(command, SERVERS.includes(name));
       exitCode = await command.run(args._, terminal);
     },
   });
+}
+
+function onOutputError(command: string, stream: unknown, error: NodeJS.ErrnoException): void {
+  // As in `concord ls | head`. A part of a backup is of no use, though.
+  if (error.code === "EPIPE") process.exit(command === "backup" ? EXIT.brokenPipe : EXIT.done);
+  if (stream === stdout) exitWith(fileError("standard output", error));
+}
+
+function exitAfterOutput(error: NodeJS.ErrnoException | null | undefined): void {
+  if (!error || error.code === "EPIPE") process.exit(exitCode);
+  // The stream's listener hears of the error only after this callback.
+  setImmediate(() => process.exit(exitCode));
+}
+
+function exitWith(error: ConcordError): never {
+  report(filesFailure(error));
+  process.exit(exitCode);
 }
 
 async function main(words: readonly string[]): Promise<void> {
@@ -189,12 +206,11 @@ function report(error: unknown): void {
   };
   if (error instanceof Failure)
     return fail(error.exitCode, error.message.replace(/\s*\n\s*/g, " ") + (error.seeHelp ? ` (${prefix} --help)` : ""));
-  const { code = "", stack = String(error) } = (error ?? {}) as NodeJS.ErrnoException;
+  const { stack = String(error) } = (error ?? {}) as Error;
   const native = whyNoNativeCode(stack);
   if (native !== undefined) return fail(EXIT.storage, native);
-  if (!/^E[MN]FILE$/.test(code)) return fail(EXIT.bug, `internal error: ${stack}`);
-  const advice = "raise the limit to at least 1024, with ulimit -n 1024 in the shell or LimitNOFILE=1024 in the systemd unit";
-  fail(EXIT.bug, `too many files are open (${code}): ${advice}`);
+  const explained = error instanceof ConcordError ? systemError(error.cause) && error : systemError(error);
+  return explained === undefined ? fail(EXIT.bug, `internal error: ${stack}`) : report(filesFailure(explained));
 }
 
 /** Explains why lmdb, the only package with native code, did not load. */
@@ -207,7 +223,13 @@ function whyNoNativeCode(stack: string): string | undefined {
   return `the storage engine lmdb has no usable native package for ${process.platform}-${process.arch} here.\n${cure}`;
 }
 
+// Such an error can also come from a library's own task. Any other keeps Node's report.
+process.on("uncaughtExceptionMonitor", (error) => {
+  const explained = systemError(error);
+  if (explained !== undefined) exitWith(explained);
+});
+
 void main(process.argv.slice(2))
   .catch(report)
   // An open timer or connection must not keep the process alive.
-  .then(() => stdout.write("", () => process.exit(exitCode)));
+  .then(() => stdout.write("", exitAfterOutput));

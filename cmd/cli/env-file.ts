@@ -1,6 +1,7 @@
 /** `--env-file=FILE`, which every command accepts. Node loads such a file only when the flag comes before the script's name. */
 import { readFileSync } from "node:fs";
 import { parseEnv } from "node:util";
+import { fileError } from "../../lib/core/system-errors.ts";
 import { usageFailure } from "./exit.ts";
 
 /** Adds the files' variables to `env`, and returns the other arguments. A later file overrides an earlier one, and `env` overrides both. */
@@ -23,6 +24,6 @@ function readEnvFile(path: string): object {
   try {
     return parseEnv(readFileSync(path, "utf8").replace(/^\uFEFF/, ""));
   } catch (error) {
-    throw usageFailure(`--env-file: ${path} cannot be read: ${(error as NodeJS.ErrnoException).code}`);
+    throw usageFailure(`--env-file: ${fileError(path, error, "read").message}`);
   }
 }

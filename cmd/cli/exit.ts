@@ -1,6 +1,6 @@
 /**
  * Exit codes, and the Failure that a command throws to exit with one. cmd/main.ts prints its message as one line on standard error. Any
- * other error is a bug and is printed with its stack.
+ * other error, unless it comes from the operating system, is a bug and is printed with its stack.
  */
 import { ClientError } from "../../lib/client/sdk/error.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
@@ -17,7 +17,7 @@ export const EXIT = {
   usage: 2,
   /** The node is unreachable or rejected the request. */
   refused: 3,
-  /** The node's storage failed or cannot be opened. */
+  /** The node's storage failed or cannot be opened, a disk is full, or a limit of the operating system is reached. */
   storage: 4,
   /** `lock` did not get the lock in time (EX_TEMPFAIL). */
   lockBusy: 75,

@@ -1,9 +1,10 @@
 /** `concord keygen`: writes a new cluster key, or access tokens, to a file that only its owner can read. */
 import { writeFileSync } from "node:fs";
+import { fileError } from "../../lib/core/system-errors.ts";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
 import { createToken } from "../../lib/net/auth/tokens.ts";
 import { createCommand } from "../cli/command.ts";
-import { EXIT, Failure } from "../cli/exit.ts";
+import { EXIT, Failure, filesFailure } from "../cli/exit.ts";
 
 export const keygen = createCommand({
   name: "keygen",
@@ -30,9 +31,8 @@ export const keygen = createCommand({
     try {
       writeFileSync(file, text, { mode: 0o600, flag: "wx" });
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      const reason = code === "EEXIST" ? "already exists and was not overwritten" : `cannot be written: ${String(code)}`;
-      throw new Failure(EXIT.usage, `${file} ${reason}`, { cause: error });
+      if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw filesFailure(fileError(file, error));
+      throw new Failure(EXIT.usage, `${file} already exists and was not overwritten`, { cause: error });
     }
     stdout.write(`${file}\n`);
     return EXIT.done;

@@ -8,6 +8,7 @@ import { renameSync, writeFileSync } from "node:fs";
 import { open, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
+import { fileError } from "../core/system-errors.ts";
 import { syncFile, syncFolder } from "./fsync.ts";
 
 /** These files hold data or secrets. */
@@ -99,22 +100,4 @@ function isRunning(pid: number): boolean {
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === "EPERM";
   }
-}
-
-const REASONS: Readonly<Record<string, string>> = {
-  ENOSPC: "its disk is full: free some space, or name a file on another disk",
-  EDQUOT: "this user's disk quota is exceeded: free some space, or name a file on another disk",
-  EFBIG: "the file size limit is exceeded: raise the limit, or name a file elsewhere",
-  EACCES: "this user may not write in that folder",
-  EPERM: "this user may not write in that folder",
-  EROFS: "the disk is read-only",
-  ENOENT: "there is no such folder",
-  ENOTDIR: "a part of its path is not a folder",
-};
-
-/** Turns a file system error into a message for the user. */
-export function fileError(path: string, error: unknown): ConcordError {
-  const { code = "", message } = error as NodeJS.ErrnoException;
-  const isFull = code === "ENOSPC" || code === "EDQUOT" || code === "EFBIG";
-  return new ConcordError(isFull ? "disk-full" : "invalid", `${path} cannot be written: ${REASONS[code] ?? message}`, { cause: error });
 }

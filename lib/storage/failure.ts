@@ -5,6 +5,7 @@
  */
 import { constants, userInfo } from "node:os";
 import { ConcordError } from "../core/errors.ts";
+import { fileError, systemError } from "../core/system-errors.ts";
 import { diskSpace } from "./disk-space.ts";
 
 /** lmdb.h: the file has outgrown its memory map. */
@@ -17,11 +18,11 @@ export const CORRUPTED = -30_796;
  */
 const DAMAGE: ReadonlySet<unknown> = new Set([-30_797, CORRUPTED, -30_795, -30_794, -30_793, -30_787, -30_786, -30_784, -30_782]);
 
-const { ENOSPC, EDQUOT, EFBIG, EIO, EACCES, EPERM, EROFS } = constants.errno;
+const { ENOSPC, EDQUOT, EFBIG, EIO, EACCES, EPERM } = constants.errno;
 /** An exhausted quota or a file size limit (ulimit) is reported as a full disk. */
 const NO_SPACE: ReadonlySet<unknown> = new Set([ENOSPC, EDQUOT, EFBIG, MAP_FULL, "ENOSPC", "EDQUOT", "EFBIG"]);
 
-const NOT_ALLOWED: ReadonlySet<unknown> = new Set([EACCES, EPERM, EROFS, "EACCES", "EPERM", "EROFS"]);
+const NOT_ALLOWED: ReadonlySet<unknown> = new Set([EACCES, EPERM, "EACCES", "EPERM"]);
 
 /** The largest single write of LMDB. With less free space, a short write is attributed to a full disk. */
 const LARGEST_WRITE_BYTES = 32 * 1024 * 1024;
@@ -69,6 +70,9 @@ export function storageError(folder: string, cause: unknown): ConcordError {
       "make that user the owner of the folder and its contents (chown -R), or name another folder";
     return new ConcordError("storage-failed", message, { cause });
   }
+  const name = Object.entries(constants.errno).find(([, number]) => number === code)?.[0] ?? code;
+  const known = name === "EROFS" ? fileError(folder, { code: name }) : systemError({ code: name });
+  if (known !== undefined) return new ConcordError("storage-failed", known.message, { cause });
   const message = `the storage in ${folder} failed (${detail}): check the disk and the system log, then start this node again`;
   return new ConcordError("storage-failed", message, { cause });
 }

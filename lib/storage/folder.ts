@@ -7,7 +7,7 @@
  *
  * LMDB's locks keep other processes out (lmdb/lmdb.ts), but do not detect a second opening in this process.
  */
-import { mkdir, open, readdir, readFile, realpath, rename, stat } from "node:fs/promises";
+import { open, readdir, readFile, realpath, rename, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { replaceFileDurably } from "./atomic-file.ts";
@@ -16,6 +16,7 @@ import { diskSpace } from "./disk-space.ts";
 import { damagedStore, lockedFolder } from "./failure.ts";
 import { syncFile, syncFolder } from "./fsync.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
+import { makeFolders } from "./make-folders.ts";
 
 /** The format that this program writes. It reads all older ones (examples/manual/upgrading.md). */
 export const STORAGE_FORMAT = 5;
@@ -44,7 +45,6 @@ const MARKER_DRAFT = ".concord-format.json";
 /** Names that an empty folder may contain: hidden files, and the lost+found of a new file system. */
 const HARMLESS = /^\.|^lost\+found$/;
 /** Only the node's user may access the data. */
-const FOLDER_MODE = 0o700;
 const FILE_MODE = 0o600;
 /** Enough for the draft of a small file on any file system. */
 const DRAFT_ROOM_BYTES = 64 * 1024;
@@ -126,7 +126,7 @@ export function makeRoomForSmallFile(folder: string): void {
 
 async function makeFolder(folder: string): Promise<void> {
   try {
-    await makeFolders(resolve(folder));
+    await makeFolders(folder);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === "ENOENT")
@@ -136,27 +136,6 @@ async function makeFolder(folder: string): Promise<void> {
       cause: error,
     });
   }
-}
-
-/**
- * Also creates parents, and tolerates other processes that do the same. Node's `recursive` option loops forever where mkdir always fails
- * with ENOENT, as under /proc.
- */
-async function makeFolders(path: string): Promise<void> {
-  if (await isFolder(path)) return;
-  if (!(await isFolder(dirname(path)))) await makeFolders(dirname(path));
-  try {
-    await mkdir(path, { mode: FOLDER_MODE });
-  } catch (error) {
-    if (!(await isFolder(path))) throw error;
-  }
-}
-
-async function isFolder(path: string): Promise<boolean> {
-  return stat(path).then(
-    (found) => found.isDirectory(),
-    () => false,
-  );
 }
 
 /** Returns the format, or undefined if the folder is empty or its creation was interrupted. */

@@ -107,7 +107,7 @@ test("keygen overwrites nothing", async (t) => {
   const path = await secretFile(t, "precious");
   t.deepEqual(await runCommand(keygen, [path]), { exitCode: 2, stdout: "", failure: `${path} already exists and was not overwritten` });
   t.is(readFileSync(path, "utf8"), "precious");
-  t.regex((await runCommand(keygen, ["/no/such/folder/key"])).failure, /cannot be written: ENOENT$/);
+  t.regex((await runCommand(keygen, ["/no/such/folder/key"])).failure, /cannot be written: there is no such folder$/);
 });
 
 test("certs: supports names and addresses, reuses the CA, and rejects invalid hosts", async (t) => {
@@ -148,7 +148,10 @@ test("certs: supports names and addresses, reuses the CA, and rejects invalid ho
 
   writeFileSync(`${out}/ca.key`, "no key");
   t.regex((await runCommand(certs, [`--out=${out}`, "--hosts=a"])).failure, /^the CA was not created by concord certs: /);
-  t.regex((await runCommand(certs, [`--out=${out}/ca.crt`, "--hosts=a"])).failure, /cannot be written: (EEXIST|ENOTDIR)$/);
+  t.regex(
+    (await runCommand(certs, [`--out=${out}/ca.crt`, "--hosts=a"])).failure,
+    /cannot be written: (a file of that name exists|a part of its path is not a folder)$/,
+  );
   for (const hosts of ["*.example.org", "a b", "a/b", "-a", "a..b", "a:80", "ca", ","]) {
     t.is((await runCommand(certs, [`--out=${out}`, `--hosts=${hosts}`])).exitCode, 2, hosts);
   }

@@ -52,7 +52,7 @@ test("a misspelt variable prints a warning, but another command's variable does 
   const { stderr } = await shell(`${concord} keygen /nowhere/key`, { CONCORD_TOKNS: "1", CONCORD_PINGFREQ: "3" });
   t.deepEqual(stderr.trimEnd().split("\n"), [
     "concord keygen: the variable CONCORD_TOKNS belongs to no flag and is ignored; did you mean CONCORD_TOKENS?",
-    "concord keygen: /nowhere/key cannot be written: ENOENT",
+    "concord keygen: /nowhere/key cannot be written: there is no such folder",
   ]);
 });
 

@@ -91,7 +91,7 @@ test("--env-file: later files override earlier ones, the environment overrides b
   const env = { C: "own" };
   const rest = loadEnvFiles([`--env-file=${first}`, "lock", "-env-file", second, "--", "--env-file=other"], env);
   t.deepEqual([rest, env], [["lock", "--", "--env-file=other"], { A: "1", B: "two words", C: "own" }]);
-  t.throws(() => loadEnvFiles([`--env-file=${folder}`], {}), { message: /cannot be read: EISDIR$/ });
+  t.throws(() => loadEnvFiles([`--env-file=${folder}`], {}), { message: /cannot be read: it is a folder$/ });
   t.throws(() => loadEnvFiles(["--env-file"], {}), { message: /needs a value/ });
 });
 

@@ -9,7 +9,8 @@ import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { firstBytes, type Bytes } from "../../../lib/client/formats/encoding.ts";
 import type { Terminal } from "../../cli/command.ts";
-import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
+import { fileError } from "../../../lib/core/system-errors.ts";
+import { EXIT, Failure, filesFailure, usageFailure } from "../../cli/exit.ts";
 import { namesStream } from "./target.ts";
 
 export interface ImportInput {
@@ -118,17 +119,10 @@ async function* explainErrors(name: string, bytes: AsyncIterable<Uint8Array>): A
   }
 }
 
-const READ_ERRORS: Readonly<Record<string, string>> = {
-  ENOENT: "there is no such file",
-  EISDIR: "it is a folder; name a file in it",
-  EACCES: "permission denied",
-  Z_BUF_ERROR: "the gzip data is truncated",
-};
-
-function readFailure(name: string, error: unknown): Failure {
+function readFailure(name: string, error: unknown): unknown {
   if (error instanceof Failure) return error;
-  const { code = "", message } = error as NodeJS.ErrnoException;
-  return new Failure(EXIT.usage, `${name} cannot be read: ${READ_ERRORS[code] ?? message}`, { cause: error });
+  const isTruncated = (error as NodeJS.ErrnoException).code === "Z_BUF_ERROR";
+  return filesFailure(fileError(name, isTruncated ? new Error("the gzip data is truncated") : error, "read"));
 }
 
 function viaServer(program: string, flags: string): string {

@@ -5,7 +5,8 @@
 import { createReadStream, fstatSync, type Stats } from "node:fs";
 import { open, readlink, realpath, rename, rm, stat, writeFile, type FileHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { EXIT, Failure } from "../../cli/exit.ts";
+import { fileError } from "../../../lib/core/system-errors.ts";
+import { EXIT, Failure, filesFailure } from "../../cli/exit.ts";
 import { writeAll, type Output } from "../../cli/terminal.ts";
 
 export interface Target {
@@ -41,8 +42,7 @@ export function toOutput(stdout: Output): Target {
 /** Throws Failure. */
 export async function toFile(file: string): Promise<Target> {
   const fail = (error: unknown): never => {
-    const { code, message } = error as NodeJS.ErrnoException;
-    throw new Failure(EXIT.usage, `${file} cannot be written: ${code === "ENOSPC" ? "the disk is full" : message}`, { cause: error });
+    throw filesFailure(fileError(file, error));
   };
   const existing = await stat(file).catch(() => undefined);
   // A device or a pipe cannot be replaced by renaming.

@@ -5,6 +5,7 @@
 import type { Handler as HonoHandler, Hono } from "hono";
 import { KEY_BYTES_MAX } from "../../core/data/codec.ts";
 import type { Log } from "../../core/ports.ts";
+import { systemError } from "../../core/system-errors.ts";
 import { isRejection, type Meter } from "../../net/listener/meter.ts";
 import type { Access } from "./access.ts";
 import { admit } from "./admission.ts";
@@ -75,7 +76,7 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
     ring.headersOf(match.route?.path ?? ""),
     match.route === undefined ? (c) => rejectUnrouted(c, match) : handlerOf(match.route),
   ]);
-  app.onError((error, c) => errorResponse(c, httpErrorOf(error) ?? internalError(error, log)));
+  app.onError((error, c) => errorResponse(c, httpErrorOf(error) ?? unexpectedError(error, log)));
   return app;
 }
 
@@ -200,7 +201,9 @@ function rejectedRequest(c: HttpContext, { method, path }: Route, error: Error):
   };
 }
 
-function internalError(error: Error, log: Log): HttpError {
+function unexpectedError(error: Error, log: Log): HttpError {
+  const explained = systemError(error);
+  if (explained !== undefined) return new HttpError(503, explained.message, { kind: "storage-failed" });
   log.write("error", `unexpected error in a request: ${error.stack ?? error.message}`);
   return new HttpError(500, "internal error; see the node's log");
 }

@@ -4,9 +4,11 @@
  * An existing CA is reused, so repeating the call renews the certificates, and calling it with a new host adds a node. Each file is
  * replaced atomically, so a running node never reads a partial file.
  */
-import { existsSync, mkdirSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { fileError } from "../../core/system-errors.ts";
 import { replaceFile } from "../../storage/atomic-file.ts";
+import { makeFolders } from "../../storage/make-folders.ts";
 import { createCa, createCertificate, validFor, type CertificateTexts } from "./certificates.ts";
 import { invalid, readTextFile } from "./secret-file.ts";
 
@@ -31,7 +33,7 @@ const CA_DAYS = 3_650;
 export const OWN_NAMES: readonly string[] = ["localhost", "127.0.0.1", "::1"];
 
 /**
- * `hosts` lists the names and addresses for each certificate. The first name is used for the file names, unless `fileName` is given for a single host. Throws `invalid`, also if a file
+ * `hosts` lists the names and addresses for each certificate. The first name is used for the file names, unless `fileName` is given for a single host. Throws a ConcordError, also if a file
  * cannot be written.
  */
 export async function fillCertificateFolder(
@@ -42,7 +44,7 @@ export async function fillCertificateFolder(
   fileName?: string,
 ): Promise<CertificateFolder> {
   try {
-    mkdirSync(folder, { recursive: true });
+    await makeFolders(folder, 0o777);
     const ca = join(folder, "ca.crt");
     const caKey = join(folder, "ca.key");
     const isNew = !existsSync(ca) && !existsSync(caKey);
@@ -58,9 +60,8 @@ export async function fillCertificateFolder(
     }
     return { ca, caKey, isNew, certificates };
   } catch (error) {
-    const { code, path } = error as NodeJS.ErrnoException;
-    if (path === undefined) throw error;
-    throw invalid(`${path} cannot be written: ${String(code)}`);
+    const { syscall, path = folder } = error as NodeJS.ErrnoException;
+    throw syscall === undefined ? error : fileError(path, error);
   }
 }
 

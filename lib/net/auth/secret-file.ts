@@ -7,6 +7,7 @@
  */
 import { closeSync, fstatSync, openSync, readFileSync, statSync, type Stats } from "node:fs";
 import { ConcordError } from "../../core/errors.ts";
+import { fileError } from "../../core/system-errors.ts";
 
 /** Enough for hundreds of tokens or a long certificate chain. */
 const FILE_BYTES_MAX = 256 * 1024;
@@ -20,7 +21,7 @@ export function readTextFile(path: string, what: string, readers: Readers): stri
   try {
     file = openSync(path, "r");
   } catch (error) {
-    throw invalid(`${what} ${path} cannot be read: ${reasonOf(error)}`);
+    throw fileError(`${what} ${path}`, error, "read");
   }
   try {
     const stats = fstatSync(file);
@@ -59,11 +60,4 @@ function othersHaveAccess({ mode, uid }: Stats, bits: number): boolean {
 
 export function invalid(message: string): ConcordError {
   return new ConcordError("invalid", message);
-}
-
-function reasonOf(error: unknown): string {
-  const { code } = error as NodeJS.ErrnoException;
-  if (code === "ENOENT") return "there is no such file";
-  if (code === "EACCES") return "this user may not read it";
-  return String(code ?? error);
 }

@@ -3,7 +3,8 @@ import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
-import { fileError, replaceFileDurably } from "../../storage/atomic-file.ts";
+import { fileError } from "../../core/system-errors.ts";
+import { replaceFileDurably } from "../../storage/atomic-file.ts";
 import { PREFIXES_FILE, RESTORED_AGREED_FILE } from "../../storage/folder.ts";
 
 export interface AgreedFolder {

@@ -4,7 +4,7 @@
  * Scheduled backups are stored in one folder and named after the node and their start time. The names determine when the next backup is due
  * and which ones to delete, even after a restart. Only files with such a name are deleted, and only after a complete backup has succeeded.
  */
-import { mkdir, readdir, rm } from "node:fs/promises";
+import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -12,7 +12,9 @@ import type { BackupsView } from "../../core/interface/status.ts";
 import type { Clock, Log } from "../../core/ports.ts";
 import { backupOf, backupWithErrorReport, type BackupOptions } from "../../storage/backup/backup.ts";
 import { PieceWriter } from "../../storage/backup/backup-format.ts";
-import { fileError, nameOfDraft, writeWholeFile } from "../../storage/atomic-file.ts";
+import { fileError } from "../../core/system-errors.ts";
+import { nameOfDraft, writeWholeFile } from "../../storage/atomic-file.ts";
+import { makeFolders } from "../../storage/make-folders.ts";
 
 /** The settings for scheduled backups. */
 export interface BackupPlan {
@@ -111,7 +113,7 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
     const file = join(folder, names.nameAt(nowMs));
     dueMs = monotonicMs + everyMs;
     try {
-      await mkdir(folder, { recursive: true, mode: 0o700 }).catch((error: unknown) => Promise.reject(fileError(folder, error)));
+      await makeFolders(folder).catch((error: unknown) => Promise.reject(fileError(folder, error)));
       await removeDrafts();
       const writer = new PieceWriter();
       const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs }, writer));

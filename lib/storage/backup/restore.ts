@@ -7,7 +7,7 @@
  * The restored node draws a new id and incarnation, so its dots cannot collide with writes that the original made after the backup.
  */
 import { createReadStream } from "node:fs";
-import { appendFile, mkdir, readdir, rename, rm, stat } from "node:fs/promises";
+import { appendFile, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
 import { partitionOfRow } from "../../core/partitions/partition-rows.ts";
@@ -17,9 +17,10 @@ import { MARKER_FILE, RESTORED_AGREED_FILE, setFeatures } from "../folder.ts";
 import { hasNewKindRow } from "../new-kinds.ts";
 import { diskSpace } from "../disk-space.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
+import { makeFolders } from "../make-folders.ts";
 import { openLmdbStorage } from "../lmdb/lmdb.ts";
 import { DATA_FILE } from "../lmdb/probe.ts";
-import { fileError } from "../atomic-file.ts";
+import { fileError } from "../../core/system-errors.ts";
 
 export interface RestoreOptions {
   readonly file: string;
@@ -114,7 +115,7 @@ export async function createFolder(folder: string, bytes: number, fill: (unfinis
   const wasThere = await checkEmpty(folder);
   const unfinished = join(folder, UNFINISHED);
   try {
-    await mkdir(unfinished, { recursive: true, mode: 0o700 }).catch((error: unknown) => Promise.reject(fileError(folder, error)));
+    await makeFolders(unfinished).catch((error: unknown) => Promise.reject(fileError(folder, error)));
     checkSpace(folder, LARGER_SHARE * bytes + RESERVE_BYTES);
     await moveInto(folder, unfinished, await fill(unfinished));
   } catch (error) {
@@ -176,20 +177,13 @@ async function* readPieces({ file, input }: RestoreOptions): AsyncGenerator<Piec
 }
 
 function readError(file: string, error: unknown): unknown {
-  const { code, message } = error as NodeJS.ErrnoException;
-  const why = READ_REASONS[code ?? ""];
+  const { code, message, syscall } = error as NodeJS.ErrnoException;
   const kind = error instanceof ConcordError ? error.code : "invalid";
-  if (why !== undefined) return new ConcordError("invalid", `${file} cannot be read: ${why}`);
+  if (syscall !== undefined) return fileError(file, error, "read");
   if (!(error instanceof ConcordError) && code === undefined) return error;
   if (kind === "damaged") return new ConcordError("damaged", `${file} is damaged: ${message}. Nothing was restored; use another backup`);
   return new ConcordError(kind, `${file} cannot be restored: ${message}`, { cause: error });
 }
-
-const READ_REASONS: Readonly<Record<string, string>> = {
-  ENOENT: "there is no such file",
-  EACCES: "this user may not read it",
-  EISDIR: "it is a folder",
-};
 
 type Rows = { readonly rows: Iterable<StorageChange> };
 

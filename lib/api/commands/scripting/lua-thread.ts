@@ -1,5 +1,6 @@
 /** A queue of Lua jobs. It starts their worker (worker.ts) on demand, and terminates it when a job has to stop. */
 import { Worker } from "node:worker_threads";
+import { systemError } from "../../../core/system-errors.ts";
 import { CommandError } from "../reply.ts";
 import { takeTurns } from "../turns.ts";
 import { Mailbox, WORKER } from "./mailbox.ts";
@@ -171,9 +172,10 @@ class Instance {
   constructor() {
     this.#mailbox.send(WORKER, null);
     this.#worker = startWorker(this.#mailbox.memory);
-    this.#worker.on("error", (error: NodeJS.ErrnoException) =>
-      this.stop(error.code === "ERR_WORKER_OUT_OF_MEMORY" ? aborted("the script needs too much memory") : error),
-    );
+    this.#worker.on("error", (error: NodeJS.ErrnoException) => {
+      const reason = error.code === "ERR_WORKER_OUT_OF_MEMORY" ? "the script needs too much memory" : systemError(error)?.message;
+      this.stop(reason === undefined ? error : aborted(reason));
+    });
   }
 
   get isRunning(): boolean {
