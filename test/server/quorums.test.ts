@@ -53,8 +53,22 @@ const STEPS = ["put", "put", "read", "touch", "create", "replace", "replace stal
 interface Model {
   readonly key: string;
   value: number | undefined;
+  /** Earlier values that a plain write at an outdated copy may have left as siblings. Clocks decide which sibling is shown. */
+  beside: number[];
   expires: boolean;
   staleTag: string;
+}
+
+async function checkRead({ url }: TestNode, { key, value, beside, expires }: Model): Promise<void> {
+  const { status, json, headers } = await send(url, "GET", `/v1/kv/${key}?r=2&siblings`);
+  if (value === undefined) return assert.equal(status, 404);
+  const siblings: { value: number; expiresIn?: unknown }[] =
+    status === 300 ? json.siblings : [{ value: json, expiresIn: headers["concord-expires-in"] }];
+  const own = siblings.filter((sibling) => !beside.includes(sibling.value));
+  assert.deepEqual(
+    own.map((sibling) => [sibling.value, sibling.expiresIn !== undefined]),
+    [[value, expires]],
+  );
 }
 
 async function play(step: (typeof STEPS)[number], node: TestNode, other: TestNode, model: Model, value: number): Promise<void> {
@@ -62,7 +76,8 @@ async function play(step: (typeof STEPS)[number], node: TestNode, other: TestNod
   const exists = model.value !== undefined;
   const write = async (isMet: boolean, headers = {}): Promise<void> => {
     assert.equal((await put(node, key, value, headers)).status, isMet ? 200 : 412);
-    if (isMet) Object.assign(model, { value, expires: false });
+    const beside = step === "put" && exists ? [...model.beside, model.value] : [];
+    if (isMet) Object.assign(model, { value, beside, expires: false });
   };
   switch (step) {
     case "put":
@@ -80,11 +95,8 @@ async function play(step: (typeof STEPS)[number], node: TestNode, other: TestNod
     case "touch":
       model.expires = exists;
       return assert.equal((await send(node.url, "POST", `/v1/kv/${key}/touch?ttl=1000&w=2`)).status, exists ? 200 : 404);
-    case "read": {
-      const { status, json, headers } = await read(node, key);
-      assert.deepEqual(status === 200 ? json : status, model.value ?? 404);
-      return assert.equal("concord-expires-in" in headers, exists && model.expires);
-    }
+    case "read":
+      return checkRead(node, model);
     case "batch": {
       const { json } = await send(node.url, "POST", "/v1/batch?w=2", { body: JSON.stringify({ operations: [{ op: "delete", key }] }) });
       model.value = undefined;
@@ -103,7 +115,7 @@ for (const [mode, options] of Object.entries(MODES)) {
     let staleSteps = 0;
     const steps = fc.array(fc.tuple(fc.constantFrom(...STEPS), fc.constantFrom(0, 1, 2, 2)), { minLength: 4, maxLength: 12 });
     const property = fc.asyncProperty(steps, async (plan) => {
-      const model: Model = { key: `k${serial++}`, value: undefined, expires: false, staleTag: '"none"' };
+      const model: Model = { key: `k${serial++}`, value: undefined, beside: [], expires: false, staleTag: '"none"' };
       for (const [step, at] of plan) {
         if (at === 2 && lagging.kv.get(model.key)?.tag !== first.kv.get(model.key)?.tag) staleSteps++;
         await play(step, nodes[at]!, first, model, serial++);
