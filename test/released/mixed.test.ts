@@ -10,7 +10,7 @@ import { allDown, allUp, createProcessCluster, sameHash } from "../support/proce
 import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 import { MERGE, readData, writeData } from "./data.ts";
-import { NEWEST, PEER_RELEASES, releasedProgram, SIXTH } from "./releases.ts";
+import { PEER_RELEASES, releasedProgram, SEVENTH, SIXTH } from "./releases.ts";
 
 const extra = [`--merge=${MERGE}`];
 
@@ -106,8 +106,8 @@ test("an empty node fetches values from 0.6.0, and refuses a collection until th
   t.deepEqual((await send(node.url, "GET", "/v1/kv/h")).json, { a: 1, b: 2 });
 });
 
-test("beside the newest release, equal siblings count once in today's hash, and neither status nor doctor sees a difference", async (t) => {
-  const { old, today, nodes, proxies } = await pair(t, NEWEST);
+test("beside 0.7.0, equal siblings count once in today's hash, and neither status nor doctor sees a difference", async (t) => {
+  const { old, today, nodes, proxies } = await pair(t, SEVENTH);
   for (const proxy of proxies) proxy.begin({ kind: "refuse" });
   await Promise.all(nodes.map((node) => node.start()));
   for (const { url } of nodes) await send(url, "POST", "/replicate", { body: '{"key":"k","value":1}' });

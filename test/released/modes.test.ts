@@ -16,7 +16,7 @@ import { startTestNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import type { KindReplies } from "./kinds.ts";
 import { helpersFor, ModeCluster, type Mode } from "./modes.ts";
-import { NEWEST, readRecorded, releasedProgram, releasesWith, SIXTH, unpacked } from "./releases.ts";
+import { readRecorded, releasedProgram, releasesWith, SEVENTH, SIXTH, unpacked } from "./releases.ts";
 
 interface Recorded {
   readonly ports: readonly number[];
@@ -25,7 +25,7 @@ interface Recorded {
 
 const FORMATS: Record<string, Partial<Record<Mode, number>>> = {
   [SIXTH]: { "plain-voters": 6, voters: 8 },
-  [NEWEST]: { "plain-voters": 10, voters: 12 },
+  [SEVENTH]: { "plain-voters": 10, voters: 12 },
 };
 
 for (const release of releasesWith("modes.json")) {

@@ -30,6 +30,8 @@
  *
  * Of 0.7.0 the program, its flags and responses, and the folders of voters are kept: plain-voters.br has format 10, and voters.br has 12.
  * Its other files are those of 0.6.0.
+ *
+ * Of 0.8.0 the program, its flags and responses are kept. Its folders have the formats of 0.7.0.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -51,10 +53,13 @@ export const FIFTH = "63f7825";
 export const SIXTH = "6f281db";
 
 /** 0.7.0. Its voters keep one history. */
-export const NEWEST = "ab0de46";
+export const SEVENTH = "ab0de46";
+
+/** 0.8.0. Its context has at most 2^20 ranges. */
+export const NEWEST = "a51ea94";
 
 /** For a release without a recorded plain folder, the release that writes the same one. */
-const SAME_FOLDER_AS: Readonly<Record<string, string>> = { [FIFTH]: FOURTH, [NEWEST]: SIXTH };
+const SAME_FOLDER_AS: Readonly<Record<string, string>> = { [FIFTH]: FOURTH, [SEVENTH]: SIXTH, [NEWEST]: SIXTH };
 
 /** The commits of the releases whose flags and responses are recorded. */
 export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes: true })

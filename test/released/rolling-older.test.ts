@@ -1,5 +1,5 @@
 /** An older release runs beside today's nodes only in the modes where its protocol differs from that of the next one. */
-import { FIFTH, FOURTH, SIXTH, THIRD } from "./releases.ts";
+import { FIFTH, FOURTH, SEVENTH, SIXTH, THIRD } from "./releases.ts";
 import { testRolling } from "./rolling.ts";
 
 // 0.3.0 has no zones, and its pushes can split a transaction. With agreed keys, all other keys replicate as in the default mode.
@@ -12,3 +12,5 @@ testRolling(FIFTH, "primary");
 testRolling(FIFTH, "zones");
 // The voters of 0.6.0 keep no history.
 testRolling(SIXTH, "voters");
+// The voters of 0.7.0 know no doubts, and stream pages without points.
+testRolling(SEVENTH, "voters");

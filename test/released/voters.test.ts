@@ -47,7 +47,7 @@ async function replace(t: ExecutionContext, old: NodeProcess, node: NodeProcess,
   await waitFor(`${node.name} to join`, hasJoined, { nodes: [node] });
 }
 
-test.serial("0.7.0: each version follows the other, and the history goes on without an error", async (t) => {
+test.serial("the last release: each version follows the other, and the history goes on without an error", async (t) => {
   const { nodes, old } = await startReleased(t, NEWEST, 3);
   const running = [...old];
   const primary = old.indexOf(await primaryOf(old));
