@@ -1,4 +1,5 @@
 /** The default settings of a replica, each with its reason. */
+import { SEEN_RANGES_MAX } from "../core/wire/extras.ts";
 import type { ReplicaOptions } from "./replica/replica.ts";
 
 /** Enough for a document or an image. Far below the limit per key, so that a few siblings always fit. */
@@ -25,6 +26,10 @@ export const REPLICA_DEFAULTS: ReplicaDefaults = {
   firstStepEntries: 16,
   /** A few milliseconds when joining into a context with 100,000 ranges. */
   stepRangesMax: 16_384,
+  /** About 16 kB of a request. A peer looks up that many gaps, or reads that many dots, in some tens of milliseconds. */
+  windowGapsMax: 8_192,
+  /** As many as a peer accepts in a ping. */
+  pingRangesMax: SEEN_RANGES_MAX,
   /** More than the keys of the largest transaction, and a few seconds of writes. The log holds no values, so it then takes about 35 MB. */
   pushKeysMax: 150_000,
   /**

@@ -102,6 +102,11 @@ export interface Settings {
   readonly dropShareMax: number;
   readonly entryBytes: number;
   readonly firstCells: number;
+  /** These two are the product's defaults if they are missing. */
+  readonly windowGapsMax?: number;
+  readonly pingRangesMax?: number;
+  /** Each node takes a new incarnation every second, as if it had restarted. */
+  readonly rotatesEachTick?: boolean;
   /** Maximum network delay without faults. */
   readonly linkMs: number;
   /** Maximum disk write latency without faults. */

@@ -21,18 +21,22 @@ import { makeFolders } from "./make-folders.ts";
 /** The format that this program writes. It reads all older ones (examples/manual/upgrading.md). */
 export const STORAGE_FORMAT = 5;
 
-/** What makes older releases reject a folder. They would serve without a majority, misread new kinds of entries, or merge discarded writes. */
+/** What makes older releases reject a folder. They would serve without a majority, misread rows, or merge discarded writes. */
 export interface Features {
   readonly hasVoters: boolean;
   readonly hasNewKinds: boolean;
   readonly hasOneHistory: boolean;
+  readonly hasChunkRows: boolean;
 }
 
 /** What each feature adds to the format's number. */
-const VOTERS = 1;
-const NEW_KINDS = 2;
-const ONE_HISTORY = 4;
-const FORMAT_MAX = STORAGE_FORMAT + VOTERS + NEW_KINDS + ONE_HISTORY;
+const ADDED: Readonly<Record<keyof Features, number>> = { hasVoters: 1, hasNewKinds: 2, hasOneHistory: 4, hasChunkRows: 8 };
+const FEATURES = Object.keys(ADDED) as (keyof Features)[];
+const FORMAT_MAX = formatWith(FEATURES);
+
+function formatWith(features: readonly (keyof Features)[]): number {
+  return features.reduce((format, name) => format + ADDED[name], STORAGE_FORMAT);
+}
 
 export const MARKER_FILE = "concord-format.json";
 /** Lists the agreed prefixes (lib/server/agreed/folder.ts). */
@@ -94,7 +98,13 @@ export async function formatOf(folder: string): Promise<number | undefined> {
 
 export async function featuresOf(folder: string): Promise<Features> {
   const added = Math.max(0, ((await formatOf(folder)) ?? 0) - STORAGE_FORMAT);
-  return { hasVoters: (added & VOTERS) !== 0, hasNewKinds: (added & NEW_KINDS) !== 0, hasOneHistory: (added & ONE_HISTORY) !== 0 };
+  const has = (name: keyof Features): boolean => (added & ADDED[name]) !== 0;
+  return {
+    hasVoters: has("hasVoters"),
+    hasNewKinds: has("hasNewKinds"),
+    hasOneHistory: has("hasOneHistory"),
+    hasChunkRows: has("hasChunkRows"),
+  };
 }
 
 /** The last change of each folder's features. The voters and the storage may both ask for one at the same time. */
@@ -103,8 +113,8 @@ const changing = new Map<string, Promise<void>>();
 /** Resolves when the marker is durable. The other features stay as they are. */
 export function setFeatures(folder: string, features: Partial<Features>): Promise<void> {
   const change = async (): Promise<void> => {
-    const { hasVoters, hasNewKinds, hasOneHistory } = { ...(await featuresOf(folder)), ...features };
-    await setFormat(folder, STORAGE_FORMAT + (hasVoters ? VOTERS : 0) + (hasNewKinds ? NEW_KINDS : 0) + (hasOneHistory ? ONE_HISTORY : 0));
+    const all = { ...(await featuresOf(folder)), ...features };
+    await setFormat(folder, formatWith(FEATURES.filter((name) => all[name])));
   };
   const path = resolve(folder);
   const done = (changing.get(path)?.then(change, change) ?? change()).finally(() => changing.get(path) === done && changing.delete(path));

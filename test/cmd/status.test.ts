@@ -61,6 +61,7 @@ const report: NodeReport = {
     bytesIn: 340,
     bytesOut: 60,
     entryBytesIn: 200,
+    refused: 0,
     tookMs: 4.6,
     endedMs: 95_000,
   },

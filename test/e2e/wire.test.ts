@@ -85,7 +85,7 @@ test.serial("a node that lost its context receives only the entries that differ"
       await wire.loseContext();
       await wire.write(0, differences / 2, (i) => 9 * i);
     });
-    t.like(counted.receipt, { kind: "sketch", result: "joined", differences, entriesIn: differences / 2 });
+    t.like(counted.receipt, { kind: "delta", result: "joined", differences, entriesIn: differences / 2 });
   }
 });
 

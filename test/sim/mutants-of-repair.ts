@@ -24,8 +24,8 @@ const repair: readonly Mutant[] = [
   {
     name: "the context is joined after a part of the exchange",
     file: "lib/cluster/repair/pull.ts",
-    find: "if (answer.more && answer.found === undefined) this.#requests.cover(answer);",
-    replace: `if (answer.more && answer.found === undefined) {
+    find: "if (answer.more) this.#requests.cover(answer);",
+    replace: `if (answer.more) {
       this.#requests.cover(answer);
       this.#store.joinContext(this.#pages[this.#pages.length - 1]!.theirs);
     }`,
@@ -36,13 +36,13 @@ const repair: readonly Mutant[] = [
     find: "#conclude(): CheckResult {\n    this.stop();",
     replace: `#conclude(): CheckResult {
     this.stop();
-    if (this.#drops.length === 0) return { verified: true, drops: [], differences: 0, peerLacks: 0 };`,
+    if (this.#drops.isEmpty) return { verified: true, drops: this.#drops, differences: 0, peerLacks: 0 };`,
   },
   {
     name: "a full push removes whatever it did not name",
     file: "lib/cluster/repair/verification.ts",
-    find: "if (live && this.#theirs.has(dot)) this.#drops.push(dot);",
-    replace: "if (live) this.#drops.push(dot);",
+    find: "if (live && this.#theirs.has(dot)) this.#drops.add(dot);",
+    replace: "if (live) this.#drops.add(dot);",
   },
   {
     name: "removals that a repair finds are not applied",
@@ -110,14 +110,65 @@ const sketch: readonly Mutant[] = [
   {
     name: "differences from a sketch are dropped without verification",
     file: "lib/cluster/repair/pull.ts",
-    find: "this.#shown = { drops: decoded.drops, onlyTheirs: decoded.superseded };\n    return this.#verify(page);",
-    replace: "this.#beginFinish([...decoded.drops.dots()]);\n    return undefined;",
+    find: "this.#shown = decoded;\n    return this.#verify(page);",
+    replace: "this.#beginFinish(decoded.drops);\n    return undefined;",
   },
   {
     name: "the context is joined after decoding a sketch, before the missing entries arrive",
     file: "lib/cluster/repair/pull.ts",
-    find: "this.#requests.fetch(missing, theirs);",
-    replace: "this.#requests.fetch(missing, theirs);\n      this.#store.joinContext(theirs);",
+    find: "if (!decoded.missing.isEmpty) return",
+    replace: "if (!decoded.missing.isEmpty) this.#store.joinContext(page.theirs);\n    if (!decoded.missing.isEmpty) return",
+  },
+];
+
+const gaps: readonly Mutant[] = [
+  {
+    name: "gaps: what a page has covered is joined into the context",
+    file: "lib/cluster/repair/pull.ts",
+    find: "    if (answer.more || !this.#requests.end(answer, theirs))",
+    replace: "    this.#store.joinContext(answer.covered);\n    if (answer.more || !this.#requests.end(answer, theirs))",
+  },
+  {
+    name: "gaps: the dots that a request claims are joined into the context",
+    file: "lib/cluster/repair/next-request.ts",
+    find: "    this.#windows = new Windows(",
+    replace: "    store.joinContext(store.context.upperBound());\n    this.#windows = new Windows(",
+  },
+  {
+    name: "gaps: a context is stored without its chunk rows",
+    file: "lib/core/rows/context-rows.ts",
+    find: "const isChunked = needsChunkRows(chunks);",
+    replace: "const isChunked = needsChunkRows(chunks);\n      if (isChunked) continue;",
+  },
+  {
+    name: "gaps: a part of the peer's context is taken for the whole",
+    file: "lib/cluster/repair/answer.ts",
+    find: ", extras: { isContextPartial: true } };",
+    replace: " };",
+  },
+  {
+    name: "gaps: a completed context is not compared with the peer's hash",
+    file: "lib/cluster/repair/next-request.ts",
+    find: "=== summaryOf(answer).context ? whole : undefined;",
+    replace: "=== summaryOf(answer).context ? whole : part.upperBound();",
+  },
+  {
+    name: "gaps: a value outside a page's context is dropped with the others",
+    file: "lib/cluster/repair/dot-pages.ts",
+    find: "else if (seen.has(dot)) this.drops.add(dot);",
+    replace: "else this.#store.drop(dot);",
+  },
+  {
+    name: "gaps: many deletions lead to a full repair",
+    file: "lib/cluster/repair/next-request.ts",
+    find: "if (!isWorthwhile || this.#readings",
+    replace: "if (isWorthwhile || !isWorthwhile || this.#readings",
+  },
+  {
+    name: "gaps: a context with many of them leads to a full repair",
+    file: "lib/cluster/repair/strategy.ts",
+    find: "if (mine.context.isEmpty) return",
+    replace: "if (mine.context.isEmpty || mine.context.exceptionCount > 16) return",
   },
 ];
 
@@ -172,4 +223,4 @@ const messages: readonly Mutant[] = [
   },
 ];
 
-export const REPAIR_MUTANTS: readonly Mutant[] = [...repair, ...sketch, ...messages];
+export const REPAIR_MUTANTS: readonly Mutant[] = [...repair, ...sketch, ...gaps, ...messages];

@@ -11,7 +11,8 @@ import { dotsOf } from "../../lib/core/data/entry.ts";
 import { decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message, Push, RepairAnswer, RepairRequest } from "../../lib/core/wire/message.ts";
 import type { Store } from "../../lib/core/store/store.ts";
-import { EntriesAnswer } from "../../lib/cluster/repair/answer.ts";
+import { RepairAnswers } from "../../lib/cluster/repair/responder.ts";
+import { Sketches } from "../../lib/cluster/repair/sketches.ts";
 import { Pull, type PullOptions, type PullResult } from "../../lib/cluster/repair/pull.ts";
 import { PushLog } from "../../lib/cluster/push/push.ts";
 import { START_MS } from "./deterministic.ts";
@@ -23,6 +24,7 @@ export const PULL_OPTIONS: PullOptions = {
   stepEntriesMax: 256,
   firstStepEntries: 256,
   stepRangesMax: 64,
+  windowGapsMax: 8_192,
   entryBytes: 64,
   firstCells: 96,
 };
@@ -31,13 +33,13 @@ export const PULL_OPTIONS: PullOptions = {
 export const SMALL_PAGES: PullOptions = { ...PULL_OPTIONS, answerBytesMax: 100 };
 
 /** Builds each page in steps of one or two entries, so that other operations can interleave. */
-const SMALL_STEPS = { ...SMALL_PAGES, answerBytesMax: 300, answerStepMax: 2 };
+const SMALL_STEPS = { ...SMALL_PAGES, answerBytesMax: 300, answerStepMax: 2, windowGapsMax: 2 };
 
 interface Session {
   readonly from: number;
   readonly pull: Pull;
   /** The response that the peer is building. */
-  building?: { readonly by: Store; readonly answering: EntriesAnswer } | undefined;
+  building?: { readonly by: Store; readonly request: RepairRequest; readonly answering: RepairAnswers } | undefined;
 }
 
 export class World {
@@ -146,10 +148,11 @@ export class World {
     const by = this.store(from);
     if (session.building?.by !== by) {
       const request = read<RepairRequest>(encodeFrame(pull.request(++this.#exchange)));
-      session.building = { by, answering: new EntriesAnswer(by, request, undefined, SMALL_STEPS) };
+      session.building = { by, request, answering: new RepairAnswers(by, sketchesOf(by), SMALL_STEPS) };
     }
-    const answer = session.building.answering.step();
+    const answer = session.building.answering.step(session.building.request);
     if (answer === undefined) return undefined;
+    if (answer instanceof Error) throw answer;
     session.building = undefined;
     return pull.onAnswer(read<RepairAnswer>(encodeFrame(answer)), this.nowMs, []);
   }
@@ -224,6 +227,13 @@ export class World {
     const tokens = this.#tokens.filter((token) => token.key === key);
     return tokens.length === 0 ? [] : tokens[choice % tokens.length]!.dots;
   }
+}
+
+const SKETCHES = new WeakMap<Store, Sketches>();
+
+function sketchesOf(store: Store): Sketches {
+  if (!SKETCHES.has(store)) SKETCHES.set(store, new Sketches(store));
+  return SKETCHES.get(store)!;
 }
 
 /** Runs a complete repair of `by` from `from`. */

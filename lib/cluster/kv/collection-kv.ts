@@ -169,11 +169,7 @@ export class KvCollections {
       throw new ConcordError("too-few-copies", "this node could not fetch the collection's members from enough nodes in time");
     if (seen === undefined) return;
     const { context } = this.#stores.storeOf(key);
-    const isBehind = (): boolean =>
-      seen.some(({ incarnation, counter }) => {
-        const [first, last = 0] = context.rangesOf(incarnation);
-        return first !== 1 || last < counter;
-      });
+    const isBehind = (): boolean => seen.some(({ incarnation, counter }) => context.contiguous(incarnation) < counter);
     for (const { address, isUp } of this.#node.replica.placement.peersServing(key))
       if (isUp && isBehind()) await this.#repairFrom(address, repairs);
     if (isBehind()) throw new ConcordError("behind", "this node has not received all members that the token has seen; try again");

@@ -70,7 +70,7 @@ export function createFilling(replica: Replica, mark: FillingMark | undefined, r
   };
 }
 
-/** After these results the node has all values of the peer, although it may keep some that the peer has deleted. */
+/** After these results the node has all values of the peer that it has not refused, although it may keep some that the peer has deleted. */
 const RECEIVED_ALL: readonly RepairReceipt["result"][] = ["joined", "too-many-drops", "differs"];
 
 /** Counts only choose the peers to wait for. The wait ends with a complete repair, or with an equal digest and context. */
@@ -104,7 +104,7 @@ function fullShare({ membership, placement, store }: Replica, wasFilling: boolea
   return {
     sources: () => [...ahead],
     onEvent(event) {
-      if (event.kind !== "repair-ended" || !RECEIVED_ALL.includes(event.receipt.result)) return;
+      if (event.kind !== "repair-ended" || !RECEIVED_ALL.includes(event.receipt.result) || event.receipt.refused > 0) return;
       const source = membership.find(event.receipt.peer);
       if (source !== undefined) onCopied(source);
     },

@@ -8,10 +8,12 @@
  * A deleted key has no entry to send. The response lists recent deletions explicitly. If the initiator may have missed older ones, the last
  * page also carries a sketch (sketch.ts), from which the initiator works out what to delete.
  */
+import { RANGES_MAX } from "../../core/data/codec.ts";
 import { Context } from "../../core/data/context.ts";
 import type { Incarnation } from "../../core/data/dot.ts";
+import { ConcordError } from "../../core/errors.ts";
 import { sameSummary, type RepairAnswer, type RepairRequest, type Summary } from "../../core/wire/message.ts";
-import { boundRelativeTo, relativeTo, type RelativeContext } from "../../core/data/relative-context.ts";
+import { boundRelativeTo, relativeTo, wholeContext, type RelativeContext } from "../../core/data/relative-context.ts";
 import type { Store } from "../../core/store/store.ts";
 import { Page, LargeDots } from "./answer-page.ts";
 import { dotsShownBy, isSketchWorthwhile, type StrategyOptions } from "./strategy.ts";
@@ -29,14 +31,13 @@ export const STEP_BYTES = 256 * 1024;
 /** Limit on the gaps in the context sent with a page. Only the last page needs the complete context. */
 const BOUND_EXCEPTIONS = 64;
 
-/** If the initiator's context has more gaps than this, its new dots are not counted, because counting copies the context. */
-const SEEN_EXCEPTIONS_MAX = 65_536;
-
 export interface AnswerOptions extends StrategyOptions {
   /** Rows examined per step. */
   readonly answerStepMax: number;
   /** Context ranges compared per step. */
   readonly stepRangesMax: number;
+  /** The gaps of a context that one message shows, and the live dots of one page of dots. */
+  readonly windowGapsMax: number;
 }
 
 /**
@@ -75,10 +76,16 @@ export class EntriesAnswer {
     this.#page = new Page(store, all, step, large);
     this.#newPageForAnySize = () => new Page(store, all, step, undefined);
     this.#missing = store.context.minus(request.seen);
-    this.#due = request.wanted ?? (request.bytesMax === 0 ? NOTHING : this.#missing);
+    this.#due = request.wanted ?? (request.bytesMax === 0 ? NOTHING : this.#unseen());
     this.#pending = pendingRangesOf(this.#due);
     const isSlow = inSteps && options !== undefined && areFragmented(store.context, request.seen, options);
     this.#onlyCompares = isSlow && this.#due.dotCount() > step.work;
+  }
+
+  /** Many gaps are covered along with the dots between them. Otherwise each would cost a seek here, and a gap in the next request. */
+  #unseen(): Context {
+    const { context } = this.#store;
+    return hasManyGaps(context, this.#options) ? context.upperBound().minus(this.#request.seen) : this.#missing;
   }
 
   /** Runs the next step. Returns undefined if there is more to do. */
@@ -110,7 +117,7 @@ export class EntriesAnswer {
 
   #answer(): RepairAnswer {
     this.#page.end(this.#pending.length === 0);
-    const { exchange, seen, wanted } = this.#request;
+    const { exchange, wanted } = this.#request;
     const summary = this.#store.summary();
     // A request for specific dots is always followed by a request for the rest.
     const more =
@@ -123,12 +130,31 @@ export class EntriesAnswer {
     const response = { kind: "repair-answer" as const, exchange, entries, more, namesDeletions };
     if (more) return { ...response, covered, context: this.#began?.context ?? this.#bound() };
     const cells = sketchFor(this.#store, this.#request, namesDeletions, this.#sketches, this.#options);
-    return { ...response, covered: NOTHING, context: relativeTo(seen, this.#store.context, this.#missing), summary, ...cells };
+    return { ...response, covered: NOTHING, ...this.#lastContext(), summary, ...cells };
+  }
+
+  #lastContext(): Pick<RepairAnswer, "context" | "extras"> {
+    const { seen, extras } = this.#request;
+    const context = relativeTo(seen, this.#store.context, this.#missing);
+    const gaps = context.gained.exceptionCount + context.lacked.exceptionCount;
+    if (extras?.readsDotPages !== true || gaps <= (this.#options?.windowGapsMax ?? Infinity)) return { context: withinFrame(context) };
+    return { context: wholeContext(this.#store.context.lastRanges()), extras: { isContextPartial: true } };
   }
 
   #bound(): RelativeContext {
     return boundRelativeTo(this.#request.seen, this.#store.context, BOUND_EXCEPTIONS, this.#missing);
   }
+}
+
+/** Throws `overloaded` if no frame can hold the context. An older node would take a part of it for the whole, and deletions would return. */
+export function withinFrame(context: RelativeContext): RelativeContext {
+  if (context.gained.rangeCount <= RANGES_MAX) return context;
+  throw new ConcordError("overloaded", "this node's context has more gaps than the request allows; a peer needs 0.9.0 to repair from it");
+}
+
+/** Whether the context's gaps do not fit into one window. */
+export function hasManyGaps({ exceptionCount }: Context, options: Pick<AnswerOptions, "windowGapsMax"> | undefined): boolean {
+  return options !== undefined && exceptionCount > options.windowGapsMax;
 }
 
 /** Whether the two contexts have so many gaps that comparing them needs its own step. */
@@ -160,16 +186,10 @@ function sketchFor(
 ): { readonly sketch?: Uint8Array } {
   if (sketches?.isReady !== true) return {};
   if (request.cells > 0) return { sketch: sketches.take(request.cells).encode() };
-  if (
-    namesDeletions ||
-    request.seen.exceptionCount > SEEN_EXCEPTIONS_MAX ||
-    options === undefined ||
-    !isSketchWorthwhile(options.firstCells, store.count, options)
-  )
-    return {};
+  if (namesDeletions || options === undefined || !isSketchWorthwhile(options.firstCells, store.count, options)) return {};
   // Dots that only the initiator holds are differences too, and use up capacity in the sketch.
-  const unseenHere = request.seen.minus(store.context).dotCount();
   const capacity = dotsShownBy(options.firstCells);
+  const unseenHere = request.seen.minus(store.context, capacity).dotCount();
   if (unseenHere > capacity || request.count - store.count - unseenHere > capacity) return {};
   return { sketch: sketches.take(options.firstCells).encode() };
 }

@@ -133,7 +133,7 @@ export class Comparer {
     const theirs = absoluteOf(answer.context, run.sentContext);
     const atMost = differencesAtMost(this.#store, { context: theirs, count: summary.count });
     try {
-      const decoding = new Decoding(this.#store, this.#sketches, answer.sketch, theirs, run.cells, true);
+      const decoding = new Decoding(this.#store, this.#sketches, answer.sketch, theirs, { cellsMax: run.cells, asOfStart: true });
       run.received = { decoding, summary, atMost, dotRoot: this.#store.dotRoot.clone(), count: this.#store.count };
       return [{ type: "continue" }];
     } catch (error) {
@@ -175,12 +175,12 @@ export class Comparer {
   }
 
   #onDecoded(run: Run, decoded: Decoded, received: Received, now: Now): Output[] {
-    const { drops, news, superseded, missing } = decoded;
+    const { drops, news, onlyTheirs: superseded, missing } = decoded;
     const onlyOurs = [...drops.dots(), ...news.dots()];
-    const onlyTheirs = [...superseded, ...missing.dots()];
+    const onlyTheirs = [...superseded.dots(), ...missing.dots()];
     if (!this.#matchesSummary(onlyOurs, onlyTheirs, received)) return this.#end(failed(run, "its sketch does not match its summary"));
     const here = { receives: missing.dotCount(), removes: drops.dotCount() };
-    const peer = { receives: news.dotCount(), removes: superseded.length };
+    const peer = { receives: news.dotCount(), removes: superseded.dotCount() };
     const differences = onlyOurs.length + onlyTheirs.length;
     const comparison = { atLeast: differences, atMost: differences, sides: { here, peer } };
     const names = new DifferenceNames(this.#store, decoded);

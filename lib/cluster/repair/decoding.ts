@@ -19,18 +19,31 @@ import type { Sketches } from "./sketches.ts";
 /** Cells examined per step: 1 ms, or about 10 ms before JIT warm-up. The dots of a larger sketch are sorted in separate steps. */
 const STEP_CELLS = 4_096;
 
-export interface Decoded {
+/** The dots that one node holds and the other has removed. */
+export interface Differences {
   /** Only we hold these, and they have seen them. */
   readonly drops: Context;
+  /** Only they hold these, and we have seen them. */
+  readonly onlyTheirs: Context;
+}
+
+export interface Decoded extends Differences {
   /** Only we hold these, and they have not seen them. */
   readonly news: Context;
-  /** Only they hold these, and we have seen them. */
-  readonly superseded: readonly Dot[];
   /** Only they hold these, and we have not seen them. */
   readonly missing: Context;
 }
 
+export interface DecodingOptions {
+  readonly cellsMax?: number;
+  /** Computes the result for the current state of the store instead of its state at the end. */
+  readonly asOfStart?: boolean;
+  /** Differences that were found earlier. They take no room in the sketch, unless they no longer hold. */
+  readonly known?: Differences | undefined;
+}
+
 export class Decoding {
+  readonly #known: Differences;
   readonly #theirs: Context;
   readonly #ours: Context;
   readonly #steps: Steps<Decoded | "undecodable">;
@@ -38,11 +51,10 @@ export class Decoding {
   readonly #changed = new Map<DotKey, { readonly dot: Dot; readonly live: boolean }>();
   readonly #stopListening: () => void;
 
-  /**
-   * Throws `malformed` if the frame is invalid or has more than `cellsMax` cells. `asOfStart`: compute the result for the current state of
-   * the store instead of its state at the end.
-   */
-  constructor(store: Store, sketches: Sketches, frame: Uint8Array, theirs: Context, cellsMax = SKETCH_CELLS_MAX, asOfStart = false) {
+  /** Throws `malformed` if the frame is invalid or has more than `cellsMax` cells. */
+  constructor(store: Store, sketches: Sketches, frame: Uint8Array, theirs: Context, options: DecodingOptions = {}) {
+    const { cellsMax = SKETCH_CELLS_MAX, asOfStart = false, known = { drops: new Context(), onlyTheirs: new Context() } } = options;
+    this.#known = known;
     const sketch = readSketch(frame, { key: sketches.key, cellsMax });
     this.#theirs = theirs;
     this.#ours = asOfStart ? store.context.clone() : store.context;
@@ -65,6 +77,8 @@ export class Decoding {
   *#decode(ours: Sketch, theirs: Sketch): Steps<Decoded | "undecodable"> {
     const isLong = theirs.cells > STEP_CELLS;
     if (isLong) yield;
+    yield* eachDot(this.#known.drops, (low, counter) => ours.remove(low, counter));
+    yield* eachDot(this.#known.onlyTheirs, (low, counter) => ours.add(low, counter));
     const peeling = ours.subtract(theirs).decoding({ dotsMax: theirs.cells });
     let peeled = peeling.step(STEP_CELLS);
     for (; peeled === undefined; peeled = peeling.step(STEP_CELLS)) yield;
@@ -82,14 +96,26 @@ export class Decoding {
     return this.#classify(onlyOurs, onlyTheirs);
   }
 
-  #classify(onlyOurs: readonly Dot[], onlyTheirs: readonly Dot[]): Decoded {
-    const drops = Context.of(onlyOurs.filter((dot) => this.#theirs.has(dot)));
-    const news = Context.of(onlyOurs.filter((dot) => !drops.has(dot)));
-    const stillOnlyTheirs = onlyTheirs.filter(({ incarnation, counter }) => this.#changed.get(dotKey(incarnation, counter))?.live !== true);
-    const superseded = stillOnlyTheirs.filter((dot) => this.#ours.has(dot));
-    const known = Context.of(superseded);
-    for (const { dot, live } of this.#changed.values()) if (!live && !drops.has(dot) && !known.has(dot)) superseded.push(dot);
-    return { drops, news, superseded, missing: Context.of(stillOnlyTheirs.filter((dot) => !this.#ours.has(dot))) };
+  /** A known difference that no longer holds shows up on the opposite side, and cancels. */
+  #classify(decodedOurs: readonly Dot[], decodedTheirs: readonly Dot[]): Decoded {
+    const onlyOurs = decodedOurs.filter((dot) => !this.#known.onlyTheirs.has(dot));
+    const drops = this.#known.drops.minus(Context.of(decodedTheirs));
+    drops.join(Context.of(onlyOurs.filter((dot) => this.#theirs.has(dot))));
+    const news = Context.of(onlyOurs.filter((dot) => !this.#theirs.has(dot)));
+    const hasArrived = ({ incarnation, counter }: Dot): boolean => this.#changed.get(dotKey(incarnation, counter))?.live === true;
+    const stillOnlyTheirs = decodedTheirs.filter((dot) => !this.#known.drops.has(dot) && !hasArrived(dot));
+    const onlyTheirs = this.#known.onlyTheirs.minus(Context.of(decodedOurs));
+    onlyTheirs.join(Context.of(stillOnlyTheirs.filter((dot) => this.#ours.has(dot))));
+    for (const { dot, live } of this.#changed.values()) if (!live && !drops.has(dot)) onlyTheirs.add(dot);
+    return { drops, news, onlyTheirs, missing: Context.of(stillOnlyTheirs.filter((dot) => !this.#ours.has(dot))) };
+  }
+}
+
+function* eachDot(dots: Context, put: (incarnationLow: number, counter: number) => void): Steps<void> {
+  let count = 0;
+  for (const { incarnation, counter } of dots.dots()) {
+    put(incarnationLow32(incarnation), counter);
+    if (++count % STEP_CELLS === 0) yield;
   }
 }
 

@@ -23,7 +23,7 @@ export class DifferenceNames {
   readonly #missing: readonly Dot[];
   readonly #superseded: readonly Dot[];
 
-  constructor(store: Store, { drops, news, missing, superseded }: Decoded) {
+  constructor(store: Store, { drops, news, missing, onlyTheirs }: Decoded) {
     const namesOf = (dots: Iterable<Dot>): string[] =>
       keyNames(first(dots), ({ incarnation, counter }) => {
         const row = store.reader.get(indexAt(incarnation, counter));
@@ -31,7 +31,7 @@ export class DifferenceNames {
       });
     this.#ours = { removes: namesOf(drops.dots()), peerReceives: namesOf(news.dots()) };
     this.#missing = first(missing.dots());
-    this.#superseded = first(superseded);
+    this.#superseded = first(onlyTheirs.dots());
   }
 
   /** The dots whose keys only the peer knows, or undefined if there are none. */

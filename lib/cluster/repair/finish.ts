@@ -6,7 +6,7 @@
  * meanwhile, their dots leave the context and the repair is aborted. Otherwise the join would mark them as seen again.
  */
 import type { MergeOutcome } from "../../core/store/change.ts";
-import { partsOf, type Context } from "../../core/data/context.ts";
+import type { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { Store } from "../../core/store/store.ts";
 import { LOST_BYTES_MAX, type Extras } from "../../core/wire/extras.ts";
@@ -17,7 +17,7 @@ import { summaryOf, type RepairAnswer } from "../../core/wire/message.ts";
 const DROPS_PER_STEP = 128;
 
 export interface VerifiedRepair {
-  readonly drops: readonly Dot[];
+  readonly drops: Context;
   /** The peer's complete context. */
   readonly theirs: Context;
   /** The peer explicitly listed every deletion that was new to this node. */
@@ -29,21 +29,24 @@ export class Finish {
   readonly #store: Store;
   readonly #verified: VerifiedRepair;
   readonly #rangesMax: number;
-  readonly #drops: Dot[];
-  /** The parts of the peer's context that remain to be joined. Undefined until all drops are done. */
-  #parts: Context[] | undefined;
+  readonly #drops: Iterator<Dot, void>;
+  #dropsLeft: number;
+  /** The parts of the peer's context that remain to be joined, and the next one. Undefined until all drops are done. */
+  #parts: { readonly rest: Iterator<Context, void>; next: IteratorResult<Context, void> } | undefined;
 
   /** `rangesMax`: ranges joined per step. */
   constructor(store: Store, verified: VerifiedRepair, rangesMax: number) {
     this.#store = store;
     this.#verified = verified;
     this.#rangesMax = rangesMax;
-    this.#drops = [...verified.drops];
+    this.#drops = verified.drops.dots();
+    this.#dropsLeft = verified.drops.dotCount();
   }
 
   /** Returns true when it is done. */
   step(counts: PullCounts, merged: MergeOutcome[]): boolean {
-    for (const dot of this.#drops.splice(0, DROPS_PER_STEP)) {
+    for (const end = Math.max(0, this.#dropsLeft - DROPS_PER_STEP); this.#dropsLeft > end; this.#dropsLeft--) {
+      const dot = this.#drops.next().value!;
       const outcome = this.#store.drop(dot);
       if (outcome === undefined) continue;
       counts.dropped++;
@@ -51,18 +54,20 @@ export class Finish {
       const mark = outcome.after.length === 0 ? this.#verified.lost?.get(outcome.key) : undefined;
       if (mark === undefined || !this.#store.quarantine.adopt(outcome.key, mark)) merged.push(outcome);
     }
-    return this.#drops.length === 0 && this.#join(counts.dropped === 0);
+    return this.#dropsLeft === 0 && this.#join(counts.dropped === 0);
   }
 
   #join(nothingDropped: boolean): boolean {
     if (this.#parts === undefined) {
       // A single range of the peer's context may fill all our gaps, so the work is measured on the difference of the contexts.
-      this.#parts = partsOf(this.#verified.theirs.minus(this.#store.context), this.#rangesMax);
-      if (this.#parts.length > 1) return false;
+      const rest = this.#verified.theirs.partsOutside(this.#store.context.clone(), this.#rangesMax);
+      this.#parts = { rest, next: rest.next() };
     }
-    const part = this.#parts.shift();
-    if (part !== undefined) this.#store.joinContext(part, this.#verified.namesDeletions && nothingDropped);
-    return this.#parts.length === 0;
+    const { rest, next } = this.#parts;
+    if (next.done === true) return true;
+    this.#store.joinContext(next.value, this.#verified.namesDeletions && nothingDropped);
+    this.#parts.next = rest.next();
+    return this.#parts.next.done === true;
   }
 }
 
@@ -83,9 +88,10 @@ interface LastPage {
  * Whether this node may drop values that the peer has seen but no longer holds. The peer may have deleted them or lost them to disk damage.
  * lib/core/store/guards.ts distinguishes the two cases.
  */
-export function mayRemove({ length }: readonly Dot[], { answer, theirs }: LastPage, { context, count, removals }: Store): boolean {
-  if (length === 0) return true;
+export function mayRemove(drops: number, { answer, theirs }: LastPage, { context, count, removals }: Store): boolean {
+  if (drops === 0) return true;
   const gone = answer.extras?.gone;
   const unaccounted = gone === undefined ? undefined : theirs.dotCount() - summaryOf(answer).count - gone;
-  return removals.allows(length, count, { unaccounted, newDeletions: theirs.minus(context).dotCount() });
+  // More ranges than drops are enough, and all of them could take long.
+  return removals.allows(drops, count, { unaccounted, newDeletions: theirs.minus(context, drops).dotCount() });
 }

@@ -2,26 +2,31 @@
  * Plans the next request of a repair from the responses so far.
  *
  * All three strategies (strategy.ts) use the same request: "send what you hold and I have not seen". A delta repair sends the node's real
- * context. A full repair sends an empty context. After a sketch, the node claims to have seen everything except the missing dots.
+ * context, in windows if it has many gaps. A full repair sends an empty context. After a sketch, the node claims to have seen everything
+ * except the missing dots.
  */
+import { RANGES_MAX } from "../../core/data/codec.ts";
 import { Context } from "../../core/data/context.ts";
 import { PeerFault } from "../../core/wire/fault.ts";
-import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
+import { summaryOf, type RepairAnswer, type RepairRequest } from "../../core/wire/message.ts";
 import { absoluteOf } from "../../core/data/relative-context.ts";
+import { hashOfContext } from "../../core/rows/store-records.ts";
 import { checkJoinCapacity } from "../../core/store/capacity.ts";
 import type { Store } from "../../core/store/store.ts";
+import type { Differences } from "./decoding.ts";
+import { DotPages } from "./dot-pages.ts";
 import {
-  REQUEST_CELLS_MAX,
-  differencesAtMost,
+  cellsAfterDots,
   initialStrategy,
+  isSketchWorthwhile,
   nextCells,
   SKETCHES_MAX,
   type StrategyOptions,
   type PeerHint,
   type RepairKind,
 } from "./strategy.ts";
-import { cellsFor } from "./sketch.ts";
 import type { Sketches } from "./sketches.ts";
+import { Windows } from "./windows.ts";
 
 /** Limit on the dots that one request lists explicitly. */
 const WANTED_MAX = 1024;
@@ -29,33 +34,43 @@ const WANTED_MAX = 1024;
 /** Consecutive pages without progress that are tolerated. A page may simply be a duplicate. */
 const IDLE_PAGES_MAX = 3;
 
+/** How often one repair reads the peer's context in pages, and how often its live dots. The first reading may meet the peer's own repair. */
+const READINGS_MAX = 2;
+
 const NOTHING = new Context();
 
 export interface RequestOptions extends StrategyOptions {
   /** Approximate bytes of entries per page. */
   readonly answerBytesMax: number;
+  /** The gaps of a context that one message shows, and the live dots of one page of dots. */
+  readonly windowGapsMax: number;
 }
 
 export class RequestPlanner {
   kind: RepairKind;
   /** The reason for choosing this strategy. */
   why: string;
+  /** Set while the peer's dots are read in pages. */
+  dotPages: DotPages | undefined;
+  /** What the last pages of live dots have shown. */
+  differences: Differences | undefined;
   readonly #store: Store;
   readonly #options: RequestOptions;
   readonly #sketches: Sketches | undefined;
-  /** The context to send: this node's own, plus all dots that earlier pages covered. */
+  /** The context to send: this node's own as the window shows it, plus all dots that earlier pages covered. */
   #seen: Context;
+  #windows: Windows | undefined;
   /** The context sent with the pending request. */
   #sentContext = new Context();
   /** Dots whose entries must still be requested. */
   #wanted = new Context();
-  /** Sizes of the sketch to send with the next request, and of the sketch to request with the last page. 0 means none. */
-  #ownCells: number;
+  /** The size of the sketch to request with the last page. 0 means none. */
   #theirCells: number;
   #failedSketches = 0;
+  /** The peer's context, as far as pages have shown it. */
+  #pagedContext: Context | undefined;
+  readonly #readings = { context: 0, live: 0 };
   #namesDeletions = true;
-  /** The pending request carries a sketch. */
-  #hasSentSketch = false;
   #idlePages = 0;
   /** The previous exchange, if the next request just continues it. In that case the peer may already be streaming the next page. */
   #previousExchange: number | undefined;
@@ -67,20 +82,9 @@ export class RequestPlanner {
     const first = initialStrategy(store, hint, sketches === undefined ? undefined : options);
     this.kind = first.kind;
     this.why = first.why;
-    this.#ownCells = first.ownCells;
     this.#theirCells = first.theirCells;
-    // The sketch already describes what this node holds, so a compact lower bound of the context is enough.
-    this.#seen = first.ownCells > 0 ? store.context.lowerBound(0).clone() : store.context.clone();
-  }
-
-  /** The next request needs this node's sketch, which is not built yet. */
-  get waitsForTable(): boolean {
-    return this.#ownCells > 0 && this.#sketches?.isReady === false;
-  }
-
-  /** The last page should carry the peer's sketch. */
-  get asksForSketch(): boolean {
-    return this.#theirCells > 0;
+    this.#windows = new Windows(store.context, options.windowGapsMax);
+    this.#seen = store.context.upperBound().minus(this.#windows.next() ?? NOTHING);
   }
 
   /** The peer has explicitly listed all deletions that were new to this node. */
@@ -94,22 +98,21 @@ export class RequestPlanner {
     // If this request has to be retried, the stream has failed, so the retry must not continue it.
     this.#previousExchange = undefined;
     this.#sentContext = request.seen;
-    this.#hasSentSketch = request.sketch !== undefined;
     return { ...request, continuesFrom };
   }
 
   #next(exchange: number): RepairRequest {
-    const base = { kind: "repair-request" as const, exchange, bytesMax: this.#options.answerBytesMax, count: this.#store.count, cells: 0 };
-    if (this.#ownCells > 0) return { ...base, seen: this.#seen.clone(), sketch: this.#sketches!.take(this.#ownCells).encode() };
-    if (this.#wanted.dotCount() > WANTED_MAX) {
-      return { ...base, seen: this.#seen.clone(), wanted: this.#wanted.firstDots(WANTED_MAX) };
-    }
-    return { ...base, cells: this.#theirCells, seen: this.#seen.minus(this.#wanted) };
+    const base = { kind: "repair-request" as const, exchange, count: this.#store.count, cells: 0 };
+    // An older peer ignores the extra, and with `bytesMax` of 0 it sends no entries.
+    if (this.dotPages !== undefined) return { ...base, bytesMax: 0, seen: NOTHING, extras: { dotsRequest: this.dotPages.request } };
+    const entries = { ...base, bytesMax: this.#options.answerBytesMax, extras: { readsDotPages: true } };
+    if (this.#wanted.dotCount() > WANTED_MAX) return { ...entries, seen: this.#seen.clone(), wanted: this.#wanted.firstDots(WANTED_MAX) };
+    return { ...entries, cells: this.#theirCells, seen: this.#seen.minus(this.#wanted) };
   }
 
-  /** Returns the peer's complete context. Throws PeerFault if it is too large or the response does not match the request. */
+  /** Returns the context of a page. Throws PeerFault if it is too large or the response does not match the request. */
   contextOf({ context, found }: RepairAnswer): Context {
-    if (found !== undefined && !this.#hasSentSketch) throw new PeerFault("malformed", "a response to a sketch that this node did not send");
+    if (found !== undefined) throw new PeerFault("malformed", "a response to a sketch that this node did not send");
     const theirs = absoluteOf(context, this.#sentContext);
     checkJoinCapacity(NOTHING, theirs);
     return theirs;
@@ -122,10 +125,11 @@ export class RequestPlanner {
     if (this.#idlePages > IDLE_PAGES_MAX) {
       throw new PeerFault("no-progress", "its repair pages announce more data but make no progress");
     }
-    checkJoinCapacity(this.#seen, covered.minus(this.#seen));
+    checkJoinCapacity(this.#seen, covered);
     this.#seen.join(covered);
-    this.#wanted = this.#wanted.minus(covered);
-    this.#note(namesDeletions);
+    if (this.#seen.rangeCount > RANGES_MAX) throw new PeerFault("context", "its pages leave more gaps than a request can hold");
+    this.#wanted.subtract(covered);
+    this.#namesDeletions &&= namesDeletions;
     const cells = this.#theirCells;
     // The peer has forgotten some deletions, which only a sketch reveals. Requesting it with the last page saves a round trip.
     if (!this.#namesDeletions && this.kind === "delta" && cells === 0) this.#theirCells = this.#cellsFor(0, 0, 0);
@@ -136,50 +140,60 @@ export class RequestPlanner {
     return theirs.minus(this.#seen).dotCount() + this.#wanted.dotCount();
   }
 
-  /** Records the last page. */
-  end({ namesDeletions }: RepairAnswer): void {
-    this.#note(namesDeletions);
-  }
-
-  #note(namesDeletions: boolean): void {
-    if (!namesDeletions) this.#namesDeletions = false;
-  }
-
-  /** The peer decoded our sketch. Plans to request the `missing` dots, if any. */
-  fetch(missing: Context, theirs: Context): void {
-    this.#ownCells = 0;
-    this.#seen = theirs.clone();
-    this.#wanted = missing;
-  }
-
-  /** Our sketch was too small. The peer's context is now known, which gives an estimate of the size needed. */
-  onUndecoded(theirs: Context, theirCount: number): void {
-    const differences = differencesAtMost(this.#store, { context: theirs, count: theirCount });
-    // The estimate includes old deletions and may be far too high. If it exceeds the largest sketch, grow step by step instead.
-    const isEstimateUsable = cellsFor(differences) <= REQUEST_CELLS_MAX;
-    const cells = Math.min(REQUEST_CELLS_MAX, this.#cellsFor(isEstimateUsable ? differences : 0, this.#ownCells, theirCount));
-    if (isEstimateUsable) this.#failedSketches++;
-    if (this.#failedSketches >= SKETCHES_MAX) return this.toFull(SKETCHES_FAILED);
-    if (cells <= this.#ownCells) return this.toFull(tooMany(differences));
-    this.#ownCells = cells;
+  /** Records a last page, with which the peer has sent all that was requested. Returns false if another window follows. */
+  end({ namesDeletions }: RepairAnswer, theirs: Context): boolean {
+    this.#namesDeletions &&= namesDeletions;
+    this.#wanted = new Context();
+    this.#seen.join(theirs.upperBound());
+    const gaps = this.#windows?.next();
+    if (gaps !== undefined) this.#seen = this.#seen.upperBound().minus(gaps);
+    return gaps === undefined;
   }
 
   /**
-   * Values still differ after everything was merged. Plans to request the peer's sketch, or falls back to a full repair. `missing`: dots
-   * that a sketch has shown to be missing here.
+   * The peer's whole context, for a last page that has only `part` of it. The rest is taken from pages of dots, or else from this node's
+   * own context. Returns undefined if the result does not have the hash in the peer's summary.
    */
-  onDiffers(differences: number, theirs: Context, theirCount: number, missing = new Context()): void {
+  complete(answer: RepairAnswer, part: Context): Context | undefined {
+    const known = this.#pagedContext ?? this.#store.context;
+    const whole = known.minus(known.minus(part.upperBound()));
+    whole.join(part);
+    return hashOfContext(this.#store.options.digestKey, whole) === summaryOf(answer).context ? whole : undefined;
+  }
+
+  /** Plans to read the peer's context in pages. Returns false if it has kept changing meanwhile, as during the peer's own repair. */
+  readContext(): boolean {
+    if (this.#readings.context++ >= READINGS_MAX) return false;
+    this.dotPages = new DotPages(this.#store, false);
+    return true;
+  }
+
+  /** The last page of dots is compared. */
+  endDots(pages: DotPages): void {
+    this.dotPages = undefined;
+    this.#pagedContext = pages.context;
+    if (!pages.withLive) return;
+    this.differences = pages;
+    this.#wanted = pages.missing;
+    // What has changed since its page is left to a sketch.
+    this.#theirCells = cellsAfterDots(this.#options);
+    this.#failedSketches = 0;
+  }
+
+  /**
+   * Values still differ after everything was merged. Plans to request the peer's sketch or its live dots, or falls back to a full repair.
+   * `missing`: dots that a sketch has shown to be missing here.
+   */
+  onDiffers(differences: number, theirCount: number, missing = new Context()): void {
     const before = this.kind === "delta" ? 0 : this.#theirCells;
     if (before > 0) this.#failedSketches++;
     const cells = missing.isEmpty ? this.#cellsFor(differences, before, theirCount) : before;
     if (this.#sketches === undefined) return this.toFull("the digests still differ, and there is no sketch");
-    if (this.#failedSketches >= SKETCHES_MAX) return this.toFull(SKETCHES_FAILED);
-    if (cells === 0) return this.toFull(tooMany(differences));
+    if (this.#failedSketches >= SKETCHES_MAX) return this.#toDots("two sketches in a row failed to find the differences", theirCount);
+    if (cells === 0) return this.#toDots(`up to ${differences} values differ, too many for a sketch`, theirCount);
     if (this.kind === "delta") this.why = `about ${differences} values still differ after the delta`;
     this.kind = "sketch";
-    this.#ownCells = 0;
     this.#theirCells = cells;
-    this.#seen.join(theirs);
     this.#wanted = missing;
   }
 
@@ -195,18 +209,21 @@ export class RequestPlanner {
     this.why = why;
     this.#seen = new Context();
     this.#wanted = new Context();
-    this.#ownCells = 0;
     this.#theirCells = 0;
+    this.#windows = this.dotPages = this.differences = undefined;
+  }
+
+  /** A store that is smaller than a sketch is simply copied. */
+  #toDots(why: string, theirCount: number): void {
+    const isWorthwhile = isSketchWorthwhile(this.#options.firstCells, theirCount, this.#options);
+    if (!isWorthwhile || this.#readings.live++ >= READINGS_MAX) return this.toFull(why);
+    this.kind = "sketch";
+    this.why = `${why}, so the peer lists its dots`;
+    this.dotPages = new DotPages(this.#store, true);
   }
 
   #cellsFor(differences: number, cellsBefore: number, theirCount: number): number {
     if (this.#sketches === undefined) return 0;
     return nextCells(differences, cellsBefore, Math.max(this.#store.count, theirCount), this.#options);
   }
-}
-
-const SKETCHES_FAILED = "two sketches in a row failed to find the differences";
-
-function tooMany(differences: number): string {
-  return `up to ${differences} values differ, too many for a sketch`;
 }

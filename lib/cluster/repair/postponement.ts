@@ -6,33 +6,51 @@
  * a ring have no room for the contexts of its partitions. There, a lost push shows as a gap in the receiver's own context.
  */
 import type { Context } from "../../core/data/context.ts";
+import type { Incarnation } from "../../core/data/dot.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
-import { SEEN_RANGES_MAX } from "../../core/wire/extras.ts";
 
 /** Contexts do not show every difference, so the digests are verified at least this often. */
 export const POSTPONED_MS_MAX = 300_000;
 
+/** More than the nodes that write at one time in most clusters, and about 400 bytes. */
+const LATEST_WRITERS = 32;
+
+export interface PostponementOptions {
+  readonly pingEveryMs: number;
+  /** A ping carries the whole context only up to this many ranges. */
+  readonly pingRangesMax: number;
+}
+
 export class Postponement {
   readonly #store: Store;
-  readonly #pingEveryMs: number;
+  readonly #options: PostponementOptions;
   readonly #areAllUp: () => boolean;
   /** When each peer's summary was last equal, or a repair from it succeeded. */
   readonly #verifiedMs = new Map<string, number>();
   /** For each peer, its latest context, or else the first that has not arrived here completely. */
   readonly #seen = new Map<string, { readonly context: Context; readonly atMs: number }>();
+  /** Each writer's highest counter at the last ping. Those that have changed most recently come last. */
+  readonly #highest = new Map<Incarnation, number>();
   #pushedMs = -Infinity;
 
-  constructor(store: Store, pingEveryMs: number, areAllUp: () => boolean) {
+  constructor(store: Store, options: PostponementOptions, areAllUp: () => boolean) {
     this.#store = store;
-    this.#pingEveryMs = pingEveryMs;
+    this.#options = options;
     this.#areAllUp = areAllUp;
   }
 
-  /** The context to send with a ping; undefined while no writes flow. */
+  /** The context to send with a ping; undefined while no writes flow. Of a large one, only the latest writes of the latest writers. */
   contextToSend(now: Now): Context | undefined {
     const { context } = this.#store;
-    return this.#isBusy(now) && context.incarnationCount + context.exceptionCount <= SEEN_RANGES_MAX ? context.clone() : undefined;
+    if (!this.#isBusy(now)) return undefined;
+    if (context.rangeCount <= this.#options.pingRangesMax) return context.clone();
+    for (const incarnation of context.incarnations()) {
+      if (this.#highest.get(incarnation) === context.highest(incarnation)) continue;
+      this.#highest.delete(incarnation);
+      this.#highest.set(incarnation, context.highest(incarnation));
+    }
+    return context.only([...this.#highest.keys()].slice(-LATEST_WRITERS)).lastRanges();
   }
 
   explains(peer: string, now: Now): boolean {
@@ -41,7 +59,7 @@ export class Postponement {
     const seen = this.#seen.get(peer);
     if (seen === undefined) return context.exceptionCount === 0 && this.#areAllUp();
     // A ping and a pong may follow each other closely.
-    return context.covers(seen.context) || now.monotonicMs - seen.atMs < this.#pingEveryMs / 2;
+    return context.covers(seen.context) || now.monotonicMs - seen.atMs < this.#options.pingEveryMs / 2;
   }
 
   /** A push has been received or acknowledged. */
@@ -69,6 +87,6 @@ export class Postponement {
   }
 
   #isBusy({ monotonicMs }: Now): boolean {
-    return monotonicMs - this.#pushedMs < this.#pingEveryMs;
+    return monotonicMs - this.#pushedMs < this.#options.pingEveryMs;
   }
 }

@@ -8,7 +8,7 @@ import type { RepairReceipt } from "../../core/interface/output.ts";
 
 export type PullFigures = Pick<
   RepairReceipt,
-  "requests" | "differences" | "entriesIn" | "peerLacks" | "dropped" | "kept" | "bytesIn" | "bytesOut" | "entryBytesIn"
+  "requests" | "differences" | "entriesIn" | "peerLacks" | "dropped" | "kept" | "refused" | "bytesIn" | "bytesOut" | "entryBytesIn"
 >;
 
 /** Placeholder for the size calculation: the fields that peer-pings.ts adds to each request, which have a fixed length. */
@@ -21,6 +21,7 @@ export class PullCounts {
   peerLacks = 0;
   dropped = 0;
   kept = 0;
+  refused = 0;
   bytesIn = 0;
   bytesOut = 0;
   entryBytesIn = 0;
@@ -28,7 +29,7 @@ export class PullCounts {
   #requestBytes = 0;
 
   onRequest(request: RepairRequest): void {
-    this.#requestBytes = encodeFrame({ ...request, extras: SENDER_PLACEHOLDER }).length;
+    this.#requestBytes = encodeFrame({ ...request, extras: { ...request.extras, ...SENDER_PLACEHOLDER } }).length;
     this.requests++;
     this.bytesOut += this.#requestBytes;
   }

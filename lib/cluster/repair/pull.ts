@@ -11,21 +11,20 @@
  *
  * A repair can be aborted at any point. Merged entries are kept, and the next repair continues from there.
  */
-import { firstRangeEndingAtOrAfter } from "../../core/data/ranges.ts";
 import type { Context } from "../../core/data/context.ts";
-import { Arrival } from "../../core/store/arrival.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
-import type { Dot } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
+import { REFUSED_AS_FULL } from "../../core/rows/disk-space.ts";
 import { faultOf, type FaultReason } from "../../core/wire/fault.ts";
-import { summaryOf, type RepairAnswer, type RepairRequest, type SketchFound, type WireEntry } from "../../core/wire/message.ts";
+import { summaryOf, type RepairAnswer, type RepairRequest, type WireEntry } from "../../core/wire/message.ts";
 import type { Store } from "../../core/store/store.ts";
 import { areFragmented } from "./answer.ts";
-import { RequestPlanner } from "./next-request.ts";
-import { Decoding } from "./decoding.ts";
+import { RequestPlanner, type RequestOptions } from "./next-request.ts";
+import { Decoding, type Differences } from "./decoding.ts";
+import type { DotPages } from "./dot-pages.ts";
 import { mayRemove, Finish } from "./finish.ts";
-import { differencesAtMost, type PeerHint, type RepairKind, type StrategyOptions } from "./strategy.ts";
-import { ReceivedDots, Verification, type SketchResult } from "./verification.ts";
+import { differencesAtMost, type PeerHint, type RepairKind } from "./strategy.ts";
+import { ReceivedDots, Verification } from "./verification.ts";
 import { PullCounts, type PullFigures } from "./pull-counts.ts";
 import type { Sketches } from "./sketches.ts";
 
@@ -37,15 +36,6 @@ export type PullResult = "joined" | "behind" | "differs" | "too-many-drops";
 
 /** Bytes of entries merged per step: a few hundred microseconds of hashing. */
 const STEP_BYTES_MAX = 128 * 1024;
-
-/** Limit on entries × the context's ranges behind them, per step. Adding a dot moves those ranges. */
-const STEP_GAP_WORK_MAX = 1_000_000;
-
-/**
- * The dots of replaced values are gaps in the context until the repair ends, and each batch stores the whole context. That takes about half
- * as long as a step with this many gaps. Steps grow with more gaps, or the time of a refill would be quadratic.
- */
-const GAPS_PER_STEP = 16_384;
 
 /** Backpressure: no further page is requested while this many wait to be merged. */
 const PAGES_AHEAD = 2;
@@ -63,7 +53,7 @@ export interface Mirror {
   /** Merges an entry that does not fit beside the key's old values, and removes those in the same step. */
   replace(entry: WireEntry, theirs: Context, merge: (entry: WireEntry) => MergeOutcome): MergeOutcome;
   /** `onlyTheirs`: the values that the peer holds and this node has removed. Returns undefined if nothing has diverged. */
-  plan(theirs: Context, onlyTheirs: readonly Dot[]): RewindSteps | undefined;
+  plan(theirs: Context, onlyTheirs: Context): RewindSteps | undefined;
   stop(): void;
 }
 
@@ -73,7 +63,7 @@ export type RewindSteps = Generator<readonly MergeOutcome[], void, void>;
 /** A received page, and how many of its entries are merged. */
 interface Page {
   readonly answer: RepairAnswer;
-  /** The peer's context. */
+  /** The peer's context. It is whole only in the last page that the repair verifies. */
   readonly theirs: Context;
   readonly nowMs: number;
   merged: number;
@@ -102,7 +92,7 @@ export class Pull {
   #cells: Uint8Array | undefined;
   #decoding: Decoding | undefined;
   /** The result of decoding a sketch. */
-  #shown: SketchResult | undefined;
+  #shown: Differences | undefined;
   #verification: Verification | undefined;
   #finish: Finish | undefined;
   #rewind: RewindSteps | undefined;
@@ -142,13 +132,12 @@ export class Pull {
 
   /** True if there is local work to do. The caller should then call `advance`. */
   get isBusy(): boolean {
-    return this.hasLastPage || this.#pages.length > 0 || this.#requests.waitsForTable;
+    return this.hasLastPage || this.#pages.length > 0 || this.#requests.dotPages?.isBusy === true;
   }
 
   /** True if the next page can be requested. Pages are pipelined: the peer prepares one while this node merges the previous one. */
   get needsRequest(): boolean {
-    if (this.hasLastPage || this.#requests.waitsForTable || this.#pages.length >= PAGES_AHEAD) return false;
-    return this.#pages.every(({ answer }) => answer.found === undefined);
+    return !this.hasLastPage && this.#pages.length < PAGES_AHEAD && this.#requests.dotPages?.isBusy !== true;
   }
 
   /** The last page has arrived, so the peer is no longer needed. */
@@ -172,10 +161,12 @@ export class Pull {
    */
   onAnswer(answer: RepairAnswer, nowMs: number, merged: MergeOutcome[]): PullResult | undefined {
     this.#counts.onAnswer(answer);
+    const { dotPages } = this.#requests;
+    if (dotPages !== undefined) return this.#onDots(dotPages, answer);
     const theirs = this.#requests.contextOf(answer);
     this.mirror?.checkPage(answer, theirs);
     this.#pages.push({ answer, theirs, nowMs, merged: 0 });
-    if (answer.more && answer.found === undefined) this.#requests.cover(answer);
+    if (answer.more) this.#requests.cover(answer);
     this.#dotsLeft = answer.more ? this.#requests.dotsLeftIn(theirs) : 0;
     return this.#mergeSlice(this.#pages[0]!, merged);
   }
@@ -183,15 +174,12 @@ export class Pull {
   #mergeSlice(page: Page, merged: MergeOutcome[]): PullResult | undefined {
     const { entries } = page.answer;
     const { stepEntriesMax, firstStepEntries } = this.#options;
-    const { context } = this.#store;
-    const scale = Math.max(1, context.exceptionCount / GAPS_PER_STEP);
     this.#stepEntries = Math.min(stepEntriesMax, this.#stepEntries + firstStepEntries);
-    const end = Math.min(entries.length, page.merged + scale * this.#stepEntries);
-    for (let bytes = 0, gapWork = 0; page.merged < end && bytes < scale * STEP_BYTES_MAX && gapWork < STEP_GAP_WORK_MAX;) {
+    const end = Math.min(entries.length, page.merged + this.#stepEntries);
+    for (let bytes = 0; page.merged < end && bytes < STEP_BYTES_MAX;) {
       const entry = entries[page.merged++]!;
       bytes += entry.key.length + entry.record.length;
       this.#merge(entry, page.theirs, page.nowMs, merged);
-      gapWork += rangesBehind(context, entry, merged.at(-1));
     }
     if (page.merged < entries.length) return undefined;
     this.#pages.shift();
@@ -201,13 +189,21 @@ export class Pull {
   /** Called when a page is fully merged. */
   #endPage(page: Page): PullResult | undefined {
     const { answer, theirs } = page;
-    if (answer.found !== undefined && !this.#onSketchResult(answer.found, theirs, summaryOf(answer).count))
-      return this.#notReady(answer.found.result);
-    if (answer.more) return undefined;
+    if (answer.more || !this.#requests.end(answer, theirs)) return undefined;
     // Verification would fail because entries were rejected. The other entries have been merged.
     if (this.refused !== undefined) return "differs";
-    this.#requests.end(answer);
+    if (answer.extras?.isContextPartial !== true) return this.#onLastPage(page);
+    const whole = this.#requests.complete(answer, theirs);
+    if (whole !== undefined) return this.#onLastPage({ ...page, theirs: whole });
+    // This node can fill all of the peer's gaps, which is cheaper than reading them.
+    if (this.#canWait && this.#store.context.covers(theirs.upperBound())) return "behind";
+    return this.#requests.readContext() ? undefined : "differs";
+  }
+
+  #onLastPage(page: Page): PullResult | undefined {
+    const { answer, theirs } = page;
     this.#last = page;
+    this.#shown = this.#requests.differences;
     // The sketch gives more complete information than the received entries.
     if (this.#requests.kind === "sketch" && answer.sketch !== undefined) {
       this.#received.stop();
@@ -222,7 +218,8 @@ export class Pull {
     const { kind } = this.#requests;
     this.#received.stop();
     this.#verification = new Verification(this.#store, theirs, summaryOf(answer), this.#received, kind === "full", this.#shown);
-    if (kind !== "delta" || !this.#canWait || this.#verification.dotsToScan <= PEER_LAG_DOTS_MAX) return undefined;
+    if (kind !== "delta" || !this.#canWait) return undefined;
+    if (this.#store.context.minus(theirs, PEER_LAG_DOTS_MAX).dotCount() <= PEER_LAG_DOTS_MAX) return undefined;
     // The peer lacks so much that it is repairing itself, or soon will. Verification is cheap after that.
     return "behind";
   }
@@ -232,7 +229,8 @@ export class Pull {
     if (this.#pages.length > 0) return this.#mergeSlice(this.#pages[0]!, merged);
     if (this.#rewind !== undefined) return this.#rewindSome(this.#rewind, merged);
     if (this.#finish !== undefined) return this.#finish.step(this.#counts, merged) ? "joined" : undefined;
-    if (this.#cells !== undefined || this.#requests.waitsForTable) return this.#decode();
+    if (this.#requests.dotPages !== undefined) return this.#compareDots(this.#requests.dotPages);
+    if (this.#cells !== undefined) return this.#decode();
     if (this.#verification === undefined) return this.#last && this.#verify(this.#last);
     const checked = this.#verification.step();
     if (checked === undefined) return undefined;
@@ -241,8 +239,8 @@ export class Pull {
     if (!checked.verified) return this.#onDiffers(checked.peerBehind, checked.differences);
     this.#rewind = this.mirror?.plan(this.#last!.theirs, onlyTheirs);
     if (this.#rewind !== undefined) return undefined;
-    if (!this.acceptsRemovals && !mayRemove(checked.drops, this.#last!, this.#store)) {
-      this.#counts.kept = checked.drops.length;
+    if (!this.acceptsRemovals && !mayRemove(checked.drops.dotCount(), this.#last!, this.#store)) {
+      this.#counts.kept = checked.drops.dotCount();
       return "too-many-drops";
     }
     this.#counts.onVerified(checked);
@@ -258,7 +256,7 @@ export class Pull {
     return undefined;
   }
 
-  #beginFinish(drops: readonly Dot[]): void {
+  #beginFinish(drops: Context): void {
     const { theirs, answer } = this.#last!;
     const verified = { drops, theirs, namesDeletions: this.#requests.namesDeletions, lost: answer.extras?.lost };
     this.#finish = new Finish(this.#store, verified, this.#options.stepRangesMax);
@@ -283,6 +281,8 @@ export class Pull {
     } catch (error) {
       if (!(error instanceof ConcordError) || !NON_FATAL_FAULTS.has(faultOf(error))) throw error;
       this.refused ??= error;
+      // A key that is here has concurrent values which fit on no node. It would not help to wait for those.
+      if (error.message === REFUSED_AS_FULL || this.#store.read(entry.key).length === 0) this.#counts.refused++;
     }
   }
 
@@ -296,21 +296,17 @@ export class Pull {
     }
   }
 
-  /** Returns true if the peer decoded this node's sketch. */
-  #onSketchResult({ result, missing, drops }: SketchFound, theirs: Context, theirCount: number): boolean {
-    if (result === "decoded") {
-      this.#shown = { drops };
-      this.#requests.fetch(missing, theirs);
-      return true;
+  #onDots(pages: DotPages, { extras }: RepairAnswer): undefined {
+    if (extras?.dotsPage === undefined) this.#requests.toFull("too many values differ for a sketch, and the peer cannot list its dots");
+    else {
+      pages.onPage(extras.dotsPage);
+      this.#compareDots(pages);
     }
-    if (result === "undecodable") this.#requests.onUndecoded(theirs, theirCount);
-    else if (!this.waitsForSketch) this.#requests.toFull("the peer is still building its sketch");
-    this.#resetRound();
-    return false;
   }
 
-  #notReady(result: SketchFound["result"]): PullResult | undefined {
-    return result === "not-ready" && this.waitsForSketch ? "behind" : undefined;
+  #compareDots(pages: DotPages): undefined {
+    if (pages.isBusy) pages.step();
+    if (!pages.isBusy && pages.request === undefined) this.#requests.endDots(pages);
   }
 
   /** Runs the next step of decoding the peer's sketch. Finishes building this node's own sketch first. */
@@ -321,7 +317,7 @@ export class Pull {
       return undefined;
     }
     const page = this.#last!;
-    this.#decoding ??= new Decoding(this.#store, sketches, this.#cells!, page.theirs);
+    this.#decoding ??= new Decoding(this.#store, sketches, this.#cells!, page.theirs, { known: this.#requests.differences });
     const decoded = this.#decoding.step();
     if (decoded === undefined) return undefined;
     this.#decoding = undefined;
@@ -330,7 +326,7 @@ export class Pull {
       return this.#escalate(differencesAtMost(this.#store, { context: page.theirs, count: summaryOf(page.answer).count }));
     // Request the missing dots, then compare again.
     if (!decoded.missing.isEmpty) return this.#escalate(decoded.missing.dotCount(), decoded.missing);
-    this.#shown = { drops: decoded.drops, onlyTheirs: decoded.superseded };
+    this.#shown = decoded;
     return this.#verify(page);
   }
 
@@ -349,17 +345,11 @@ export class Pull {
   /** Whether waiting can help: the peer has to repair itself first, or the sketch that was requested is not ready yet. */
   #mayImprove(peerBehind: boolean): boolean {
     if (this.#requests.kind === "delta") return this.#canWait && peerBehind;
-    if (this.#last!.answer.sketch !== undefined) return false;
-    return this.#requests.asksForSketch ? this.waitsForSketch : this.#canWait;
+    return this.#last!.answer.sketch === undefined && this.waitsForSketch;
   }
 
   #escalate(differences: number, missing?: Context): undefined {
-    const { answer, theirs } = this.#last!;
-    this.#requests.onDiffers(differences, theirs, summaryOf(answer).count, missing);
-    this.#resetRound();
-  }
-
-  #resetRound(): void {
+    this.#requests.onDiffers(differences, summaryOf(this.#last!.answer).count, missing);
     this.#last = undefined;
     this.#shown = undefined;
     this.#received.stop();
@@ -367,18 +357,8 @@ export class Pull {
   }
 }
 
-/** Pages are in the order of their dots, so this is at most 1 unless the repair fills gaps. */
-function rangesBehind(context: Context, { gone }: WireEntry, outcome: MergeOutcome | undefined): number {
-  const dot = outcome instanceof Arrival ? outcome.dot : (outcome?.theirs[0]?.dot ?? gone[0]);
-  if (dot === undefined) return 0;
-  const ranges = context.rangesOf(dot.incarnation);
-  return (ranges.length - firstRangeEndingAtOrAfter(ranges, dot.counter)) / 2;
-}
-
 /** Limits of one repair. */
-export interface PullOptions extends StrategyOptions {
-  /** Approximate bytes of entries per page. */
-  readonly answerBytesMax: number;
+export interface PullOptions extends RequestOptions {
   /** Limit on the entries merged per step. */
   readonly stepEntriesMax: number;
   /** Entries merged in the first step. Each later step merges this many more than the one before. */

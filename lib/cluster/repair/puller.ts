@@ -167,12 +167,6 @@ export class Puller {
     return this.#session?.isAwaited === true && this.#session.exchange === exchange;
   }
 
-  /** Whether a repair from this peer is running or can be expected soon. */
-  willRepairFrom(peer: string): boolean {
-    if (this.#isPaused || this.sources?.mayRepairFrom(peer) === false) return false;
-    return this.activePeer === peer || !this.#failures.has(peer);
-  }
-
   /** Schedules a repair because the peer may hold data that this node lacks. If `atOnce` is true, skip the jitter, as on first contact. */
   schedule(peer: string, atOnce: boolean, now: Now, summary?: Summary): void {
     if (this.sources?.mayRepairFrom(peer) === false) return;

@@ -1,24 +1,15 @@
 /** Responds to repair requests from peers. A long response is built in short steps, so that clients are served in between. */
+import { Context } from "../../core/data/context.ts";
 import { ConcordError } from "../../core/errors.ts";
+import type { DotsPage } from "../../core/wire/dots-page.ts";
 import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
-import { contextBytes } from "../../core/data/relative-context.ts";
+import { wholeContext } from "../../core/data/relative-context.ts";
 import type { Store } from "../../core/store/store.ts";
 import { EntriesAnswer, areFragmented, type AnswerOptions } from "./answer.ts";
 import { LargeDots } from "./answer-page.ts";
+import { dotsPageOf } from "./dot-pages.ts";
 import { sketchAnswerSteps } from "./sketch-answer.ts";
 import type { Sketches } from "./sketches.ts";
-
-/** About 5,000 gaps. Such a context comes from a store that was rebuilt from its entries. */
-const HEAVY_CONTEXT_BYTES = 16 * 1024;
-
-/**
- * Whether to delay the response because this node's context is large and fragmented, and the initiator has seen all of it. Repairing from
- * the initiator first fills the gaps, so the response to its retry takes only about 100 bytes. A request with a sketch is never delayed:
- * its sender has a fragmented context too, and the two nodes would wait for each other.
- */
-export function shouldDeferResponse({ context }: Store, { seen, sketch }: RepairRequest): boolean {
-  return sketch === undefined && contextBytes(context) > HEAVY_CONTEXT_BYTES && seen.covers(context) && !context.covers(seen);
-}
 
 /** Limit on concurrent multi-step responses. Further responses are kept small enough for one step. */
 const IN_STEPS_MAX = 4;
@@ -62,6 +53,8 @@ export class RepairAnswers {
     const stepMax = this.#stepMax;
     this.#stepMax = Math.min(2 * stepMax, this.#options.answerStepMax);
     try {
+      const dots = request.extras?.dotsRequest;
+      if (dots !== undefined) return dotsAnswer(request, dotsPageOf(this.#store, dots, this.#options.windowGapsMax));
       const inSteps = this.#inProgress.size < IN_STEPS_MAX;
       if (resumed === undefined && inSteps && areFragmented(this.#store.context, request.seen, this.#options)) {
         this.#inProgress.set(request, this.#beginLater(request));
@@ -96,4 +89,9 @@ export class RepairAnswers {
     const steps = sketchAnswerSteps(this.#store, this.#sketches, request, request.sketch, this.#options);
     return () => steps.next().value ?? undefined;
   }
+}
+
+function dotsAnswer({ exchange }: RepairRequest, dotsPage: DotsPage): RepairAnswer {
+  const nothing = { entries: [], covered: new Context(), context: wholeContext(new Context()) };
+  return { kind: "repair-answer", exchange, ...nothing, more: true, namesDeletions: false, extras: { dotsPage } };
 }

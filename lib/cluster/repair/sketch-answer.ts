@@ -1,5 +1,5 @@
 /**
- * Responds to a repair request that carries a sketch, with the entries that the initiator lacks and the dots that it should drop. If the
+ * Responds to a repair request of version 0.8.0 or older that carries a sketch, with the entries that the initiator lacks and the dots that it should drop. If the
  * sketch is too small to decode, the response reports that, and the initiator sends a larger one.
  *
  * A large sketch is decoded in several steps, so that clients are served in between. The response describes the store as it was when
@@ -19,11 +19,13 @@ import {
 import { relativeTo, type RelativeContext } from "../../core/data/relative-context.ts";
 import type { Steps } from "../../core/steps.ts";
 import type { Store } from "../../core/store/store.ts";
-import { areFragmented, STEP_BYTES, type AnswerOptions } from "./answer.ts";
+import { areFragmented, STEP_BYTES, withinFrame, type AnswerOptions } from "./answer.ts";
 import { dotsOfPairs, namesOf } from "./decoding.ts";
-import { REQUEST_CELLS_MAX } from "./strategy.ts";
 import { readSketch } from "./sketch.ts";
 import type { Sketches } from "./sketches.ts";
+
+/** The largest sketch sent with a request. It decodes 10,000 differences, which takes about 10 ms. */
+export const REQUEST_CELLS_MAX = 12_288;
 
 /** Entries read per response: about 10 ms over all steps. */
 const ENTRIES_MAX = 1024;
@@ -52,7 +54,7 @@ export function* sketchAnswerSteps(
   const summary = store.summary();
   const ours = sketches.isReady ? sketches.take(theirs.cells) : undefined;
   if (isSlow) yield;
-  const base = baseResponse(request, relativeTo(request.seen, seen), summary);
+  const base = baseResponse(request, withinFrame(relativeTo(request.seen, seen)), summary);
   if (ours === undefined) return { ...base, ...found({ ...NOTHING, result: "not-ready" }) };
   if (isSlow) yield;
   const peeling = ours.subtract(theirs).decoding({ dotsMax: theirs.cells });

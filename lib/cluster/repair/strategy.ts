@@ -3,7 +3,7 @@
  *
  *     delta    The peer sends what this node has not seen. The cost depends on the changes, not on the size of the store. The usual case.
  *     sketch   Set reconciliation (sketch.ts) finds the differing dots, for about 15 bytes each. It also finds forgotten deletions and
- *              lost entries.
+ *              lost entries. If too many differ, the peer first lists its live dots (dot-pages.ts), for about 2 bytes each.
  *     full     The peer sends everything. Always works.
  *
  * A repair starts with the cheapest strategy that can work, and escalates if the nodes still differ afterwards. Each choice comes with a
@@ -11,7 +11,6 @@
  */
 import type { Context } from "../../core/data/context.ts";
 import { sameEntries, type Summary } from "../../core/wire/message.ts";
-import { contextBytes } from "../../core/data/relative-context.ts";
 import { CELL_BYTES, cellsFor, SKETCH_CELLS_MAX } from "./sketch.ts";
 
 export type RepairKind = "delta" | "sketch" | "full";
@@ -35,10 +34,12 @@ export function dotsShownBy(cells: number): number {
  */
 const GROWTH_FACTORS = [14, 4];
 
-/** The largest sketch sent with a request. It decodes 10,000 differences, which takes the peer about 10 ms. */
-export const REQUEST_CELLS_MAX = 12_288;
+/** The size of the sketch that follows the pages of dots. It only has to find what has changed while they were read. */
+export function cellsAfterDots({ firstCells }: StrategyOptions): number {
+  return GROWTH_FACTORS[0]! * firstCells;
+}
 
-/** After this many failed sketches, the repair falls back to `full`. */
+/** After this many failed sketches, the repair compares the dots in pages. */
 export const SKETCHES_MAX = 2;
 
 /** What is known about the peer before the first request. */
@@ -60,8 +61,6 @@ export function hintOf(theirs: Summary | undefined, mine: Summary, doubted: bool
 export interface InitialStrategy {
   readonly kind: RepairKind;
   readonly why: string;
-  /** The size of the sketch to send with the first request. */
-  readonly ownCells: number;
   /** The size of the sketch to request from the peer. */
   readonly theirCells: number;
 }
@@ -73,22 +72,18 @@ export interface StoreState {
 
 /** `options`: undefined if there are no sketches. */
 export function initialStrategy(mine: StoreState, hint: PeerHint, options: StrategyOptions | undefined): InitialStrategy {
-  if (mine.context.isEmpty) return { kind: "full", why: "this node holds nothing yet", ...NO_CELLS };
-  const delta: InitialStrategy = { kind: "delta", why: "the contexts show what is missing", ...NO_CELLS };
+  if (mine.context.isEmpty) return { kind: "full", why: "this node holds nothing yet", theirCells: 0 };
+  const delta: InitialStrategy = { kind: "delta", why: "the contexts show what is missing", theirCells: 0 };
   if (options === undefined) return delta;
   const countDifference = hint.count === undefined ? 0 : Math.abs(mine.count - hint.count);
   const cells =
     countDifference > dotsShownBy(options.firstCells) ? Math.max(options.firstCells, cellsFor(countDifference)) : options.firstCells;
   if (cells > SKETCH_CELLS_MAX || !isSketchWorthwhile(cells, Math.max(mine.count, hint.count ?? 0), options)) return delta;
-  if (contextBytes(mine.context) > cells * CELL_BYTES && cells <= REQUEST_CELLS_MAX)
-    return { kind: "sketch", why: "this node's context takes more bytes than a sketch", ownCells: cells, theirCells: 0 };
   if (hint.sameContext === true)
     return { ...delta, why: "both nodes have seen the same writes but hold different values", theirCells: cells };
   if (hint.doubted === true) return { ...delta, why: "the last repair from it could not be verified", theirCells: cells };
   return delta;
 }
-
-const NO_CELLS = { ownCells: 0, theirCells: 0 };
 
 /** Upper bound on the differing dots, derived from contexts and counts. It does not hold if one side has lost entries. */
 export function differencesAtMost(mine: StoreState, theirs: StoreState): number {

@@ -14,13 +14,15 @@
  */
 import { Context } from "../../core/data/context.ts";
 import { DotHasher, type Digest } from "../../core/data/digest.ts";
-import { dotOfKey, sameDot, type Dot } from "../../core/data/dot.ts";
+import { compareDots, dotOfKey, sameDot, type Dot } from "../../core/data/dot.ts";
 import { dotAtEnd, indexAt, type EntryKey } from "../../core/data/layout.ts";
 import type { Summary, WireEntry } from "../../core/wire/message.ts";
 import type { Store } from "../../core/store/store.ts";
 import { Arrival } from "../../core/store/arrival.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { checkDiskSpace } from "../../core/rows/disk-space.ts";
+import type { Steps } from "../../core/steps.ts";
+import type { Differences } from "./decoding.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 
 /** Index rows of one slice: about two milliseconds. */
@@ -30,10 +32,13 @@ const PAGE_ROWS = 512;
 /** One seek in the storage costs as much as reading this many rows. */
 const SEEK_ROWS = 8;
 
+/** Ranges of the context that are compared at once. */
+const PART_RANGES = 1_024;
+
 export type CheckResult =
   | {
       readonly verified: true;
-      readonly drops: readonly Dot[];
+      readonly drops: Context;
       /** The number of dots that only one of the two nodes held. */
       readonly differences: number;
       /** How many of those are new to the peer. */
@@ -47,35 +52,31 @@ export type CheckResult =
       readonly differences: number;
     };
 
-/** The result of decoding a sketch. It takes precedence over what the received entries imply. */
-export interface SketchResult {
-  /** Only we hold these, and they have seen them. */
-  readonly drops: Context;
-  /** Only they hold these. Undefined if the peer sent their entries instead. */
-  readonly onlyTheirs?: readonly Dot[] | undefined;
-}
-
 export class Verification {
+  /** Dots that only the peer holds. */
+  readonly onlyTheirs: Context;
   readonly #store: Store;
   readonly #theirs: Context;
   readonly #summary: Summary;
-  /** This node's dots to scan, and the dots scanned so far. */
-  readonly #toScan: Context;
+  /** This node's context at the start. */
+  readonly #mine: Context;
+  /** The dots that the peer is expected to hold if this node does. All others are scanned. */
+  readonly #shared: Context;
+  /** Those are scanned too. */
+  readonly #candidates: Context;
   readonly #scanned = new Context();
-  readonly #segments: { readonly incarnation: string; from: number; readonly to: number }[] = [];
+  readonly #steps: Steps<void>;
+  #rowsLeft = 0;
   readonly #expectedDigest: Digest;
   readonly #hasher: DotHasher;
-  /** Dots that only the peer holds, and how many of them have been added to the digest. */
-  readonly #onlyTheirs: readonly Dot[];
-  #added = 0;
   #expectedCount: number;
-  readonly #drops: Dot[] = [];
+  readonly #drops = new Context();
   readonly #root: string;
   #onlyOurs = 0;
   readonly #stopListening: () => void;
 
-  /** `full` is true if the peer has sent everything that it holds. */
-  constructor(store: Store, theirs: Context, summary: Summary, received: ReceivedDots, full: boolean, shown?: SketchResult) {
+  /** `full` is true if the peer has sent everything that it holds. `shown` takes precedence over what the received entries imply. */
+  constructor(store: Store, theirs: Context, summary: Summary, received: ReceivedDots, full: boolean, shown?: Differences) {
     this.#store = store;
     this.#theirs = theirs;
     this.#summary = summary;
@@ -83,26 +84,16 @@ export class Verification {
     this.#hasher = new DotHasher(store.options.digestKey);
     this.#root = store.root.toHash();
     // In a full repair the peer has sent every key, so there are no unsent keys to account for.
-    this.#onlyTheirs = shown?.onlyTheirs ?? [...received.superseded(), ...(full ? [] : received.supersededUnsent(theirs))];
-    this.#expectedCount = store.count + this.#onlyTheirs.length;
-    this.#toScan = store.context.minus(full ? received.dots : theirs);
-    if (shown !== undefined) this.#toScan.join(shown.drops.minus(shown.drops.minus(theirs)));
-    for (const incarnation of this.#toScan.incarnations()) {
-      const ranges = this.#toScan.rangesOf(incarnation);
-      for (let i = 0; i < ranges.length; i += 2) this.#segments.push({ incarnation, from: ranges[i]!, to: ranges[i + 1]! });
-    }
-    this.#segments.reverse();
+    const superseded = (): Dot[] => [...received.superseded(), ...(full ? [] : received.supersededUnsent(theirs))];
+    this.onlyTheirs = shown?.onlyTheirs ?? Context.of(superseded().sort(compareDots));
+    this.#expectedCount = store.count + this.onlyTheirs.dotCount();
+    this.#mine = store.context.clone();
+    this.#shared = full ? received.dots : theirs;
+    this.#candidates = shown?.drops.minus(shown.drops.minus(this.#shared)) ?? new Context();
+    this.#steps = this.#check();
     this.#stopListening = store.listen((dot, live) => {
-      if (!live && this.#toScan.has(dot) && !this.#scanned.has(dot)) this.#count(dot, false);
+      if (!live && this.#isToScan(dot) && !this.#scanned.has(dot)) this.#count(dot, false);
     });
-  }
-
-  get onlyTheirs(): readonly Dot[] {
-    return this.#onlyTheirs;
-  }
-
-  get dotsToScan(): number {
-    return this.#segments.reduce((sum, { from, to }) => sum + to - from + 1, 0);
   }
 
   stop(): void {
@@ -111,29 +102,46 @@ export class Verification {
 
   /** Scans the next slice. Returns the result when the scan is complete. */
   step(): CheckResult | undefined {
-    let rowsLeft = SLICE_ROWS;
-    for (; rowsLeft > 0 && this.#added < this.#onlyTheirs.length; rowsLeft--) {
-      const { incarnation, counter } = this.#onlyTheirs[this.#added++]!;
-      this.#hasher.hash(incarnation, counter);
-      this.#expectedDigest.addDot(this.#hasher);
-    }
-    while (rowsLeft > 0) {
-      const segment = this.#segments[this.#segments.length - 1];
-      if (segment === undefined) return this.#conclude();
-      rowsLeft -= SEEK_ROWS + this.#scan(segment);
-    }
-    return undefined;
+    this.#rowsLeft = SLICE_ROWS;
+    return this.#steps.next().done === true ? this.#conclude() : undefined;
   }
 
-  #scan(segment: { readonly incarnation: string; from: number; readonly to: number }): number {
-    const { incarnation, from, to } = segment;
+  #isToScan(dot: Dot): boolean {
+    return this.#mine.has(dot) && (!this.#shared.has(dot) || this.#candidates.has(dot));
+  }
+
+  *#check(): Steps<void> {
+    for (const { incarnation, counter } of this.onlyTheirs.dots()) {
+      this.#hasher.hash(incarnation, counter);
+      this.#expectedDigest.addDot(this.#hasher);
+      if (--this.#rowsLeft <= 0) yield;
+    }
+    for (const part of this.#mine.partsOutside(this.#shared, PART_RANGES)) yield* this.#scanAll(part);
+    for (const part of this.#candidates.partsOutside(new Context(), PART_RANGES)) yield* this.#scanAll(part);
+  }
+
+  *#scanAll(part: Context): Steps<void> {
+    // Finding an empty part has taken a step's time.
+    if (part.isEmpty) yield;
+    for (const incarnation of part.incarnations()) {
+      const ranges = part.rangesOf(incarnation);
+      for (let i = 0; i < ranges.length; i += 2) {
+        for (let from = ranges[i]!; from <= ranges[i + 1]!;) {
+          if (this.#rowsLeft <= 0) yield;
+          from = this.#scan(incarnation, from, ranges[i + 1]!) + 1;
+        }
+      }
+    }
+  }
+
+  /** Returns the last counter that it has scanned. */
+  #scan(incarnation: string, from: number, to: number): number {
     const { rows, more } = this.#store.reader.range(indexAt(incarnation, from), indexAt(incarnation, to) + "\0", PAGE_ROWS);
     for (const row of rows) this.#count(dotOfKey(dotAtEnd(row.key)), true);
     const reached = more ? dotOfKey(dotAtEnd(rows[rows.length - 1]!.key)).counter : to;
     this.#scanned.addRange(incarnation, from, reached);
-    segment.from = reached + 1;
-    if (reached >= to) this.#segments.pop();
-    return rows.length;
+    this.#rowsLeft -= SEEK_ROWS + rows.length;
+    return reached;
   }
 
   #count(dot: Dot, live: boolean): void {
@@ -141,19 +149,19 @@ export class Verification {
     this.#expectedDigest.subtractDot(this.#hasher);
     this.#expectedCount--;
     this.#onlyOurs++;
-    if (live && this.#theirs.has(dot)) this.#drops.push(dot);
+    if (live && this.#theirs.has(dot)) this.#drops.add(dot);
   }
 
   #conclude(): CheckResult {
     this.stop();
-    const differences = this.#onlyTheirs.length + this.#onlyOurs;
+    const differences = this.onlyTheirs.dotCount() + this.#onlyOurs;
     const countDifference = Math.abs(this.#expectedCount - this.#summary.count);
     if (countDifference > 0 || this.#expectedDigest.toHash() !== this.#summary.dotRoot) {
-      return { verified: false, peerBehind: !this.#theirs.covers(this.#toScan), differences: differences + countDifference };
+      return { verified: false, peerBehind: !this.#theirs.covers(this.#mine), differences: differences + countDifference };
     }
     // The nodes hold the same dots with different contents. Nothing is missing, but one of the stores is corrupt.
     if (differences === 0 && this.#root !== this.#summary.root) return { verified: false, peerBehind: false, differences };
-    return { verified: true, drops: this.#drops, differences, peerLacks: this.#onlyOurs - this.#drops.length };
+    return { verified: true, drops: this.#drops, differences, peerLacks: this.#onlyOurs - this.#drops.dotCount() };
   }
 }
 

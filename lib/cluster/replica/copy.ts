@@ -12,7 +12,7 @@ import type { Membership } from "../membership/membership.ts";
 import { Comparer } from "../repair/comparer.ts";
 import { Freeze } from "../repair/handoff.ts";
 import { damageFound, Puller, type PullerOptions } from "../repair/puller.ts";
-import { Postponement } from "../repair/postponement.ts";
+import { Postponement, type PostponementOptions } from "../repair/postponement.ts";
 import { Pusher, type PusherOptions, type PushPeers } from "../push/pusher.ts";
 import { Sketches } from "../repair/sketches.ts";
 import { SketchBuilder, Sweeper, type SweepOptions } from "./background-work.ts";
@@ -25,7 +25,7 @@ import { RepairMessages, type AnswerOptions } from "./repair-messages.ts";
 import { Scrubber } from "./scrubber.ts";
 import type { TimeExchange } from "./time-exchange.ts";
 
-export interface CopyOptions extends PullerOptions, AnswerOptions, PusherOptions, RemovalLimits, SweepOptions {
+export interface CopyOptions extends PullerOptions, AnswerOptions, PusherOptions, RemovalLimits, SweepOptions, PostponementOptions {
   /** Whether clients of this node cannot see the key, because it is agreed. */
   readonly hides?: PushDeps["hides"];
 }
@@ -34,7 +34,7 @@ export interface CopyDeps {
   readonly self: { readonly instance: string };
   readonly membership: Membership;
   readonly time: TimeExchange;
-  readonly options: CopyOptions & { readonly pingEveryMs: number };
+  readonly options: CopyOptions;
   readonly random: Random;
   readonly nextExchange: () => number;
   readonly unswept: ReadonlySet<EntryKey>;
@@ -85,7 +85,7 @@ export class Copy {
     this.#sketchBuilder = new SketchBuilder(this.sketches);
     this.scrubber = new Scrubber(store, this.sketches, now);
     this.puller = new Puller(store, options, random, nextExchange, this.sketches);
-    this.postponement = new Postponement(store, options.pingEveryMs, () => membership.members().every(({ isUp }) => isUp));
+    this.postponement = new Postponement(store, options, () => membership.members().every(({ isUp }) => isUp));
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
     this.pusher = new Pusher(store, peers, options, nextExchange);

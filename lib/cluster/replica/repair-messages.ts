@@ -14,8 +14,8 @@ import type { Freeze } from "../repair/handoff.ts";
 import type { Postponement } from "../repair/postponement.ts";
 import { refusedOf, type Puller, type PullerStep } from "../repair/puller.ts";
 import type { Sketches } from "../repair/sketches.ts";
-import type { AnswerOptions } from "../repair/answer.ts";
-import { RepairAnswers, shouldDeferResponse } from "../repair/responder.ts";
+import { hasManyGaps, type AnswerOptions } from "../repair/answer.ts";
+import { RepairAnswers } from "../repair/responder.ts";
 import type { MergeReports } from "../../core/store/merge-reports.ts";
 import type { OwnDotsCheck } from "./peer-entries.ts";
 
@@ -34,13 +34,8 @@ export interface RepairMessagesDeps {
   readonly options: AnswerOptions;
 }
 
-/** The longest time that a peer's requests are ignored because this node plans to repair from it first. */
-const DEFER_MAX_MS = 15_000;
-
 export class RepairMessages {
   readonly #deps: RepairMessagesDeps;
-  /** The peers whose requests are being ignored, and since when. */
-  readonly #deferredSinceMs = new Map<string, number>();
   readonly #answers: RepairAnswers;
 
   constructor(deps: RepairMessagesDeps) {
@@ -59,12 +54,11 @@ export class RepairMessages {
     if (!this.#answers.hasBegun(request)) {
       const refused = this.#deps.ownDots.refuse(from, request.seen);
       if (refused !== undefined) return refused;
-      if (this.#shouldDefer(from, request, now)) return [];
     }
     const answer = this.#answers.step(request);
     if (answer === undefined) return [{ type: "again" }];
     if (answer instanceof ConcordError) return [refusedOf(from, answer)];
-    const message = answer.more ? answer : { ...answer, extras: { ...accountOf(store), mark: this.#deps.freeze.mark } };
+    const message = answer.more ? answer : { ...answer, extras: { ...answer.extras, ...accountOf(store), mark: this.#deps.freeze.mark } };
     const outputs: Output[] = [{ type: "reply", message }];
     if (answer.entries.length > 0) {
       const bytes = answer.entries.reduce((sum, entry) => sum + entry.key.length + entry.record.length, 0);
@@ -72,26 +66,12 @@ export class RepairMessages {
     }
     if (membership.find(from) !== undefined) puller.onAnswered(from, answer.more, now);
     // The request carries the peer's context. If it has dots that this node lacks, schedule a repair from the peer. Otherwise the peer will
-    // probably be in sync once it has merged the last page.
-    const isLacking = !store.context.covers(request.seen) && !this.#deps.postponement.explains(from, now);
+    // probably be in sync once it has merged the last page. A peer with the same many gaps claims them as seen (windows.ts).
+    const known = hasManyGaps(store.context, this.#deps.options) ? store.context.upperBound() : store.context;
+    const isLacking = !known.covers(request.seen) && !this.#deps.postponement.explains(from, now);
     if (membership.find(from)?.isUp === true && isLacking) puller.schedule(from, false, now);
     else if (!answer.more && request.bytesMax > 0) puller.postpone(from, now);
     return outputs;
-  }
-
-  /** Whether the peer must wait until this node has repaired from it. Not if it only compares, is down, or has waited long enough. */
-  #shouldDefer(from: string, request: RepairRequest, { monotonicMs }: Now): boolean {
-    const { store, membership, puller } = this.#deps;
-    if (request.bytesMax === 0) return false;
-    if (!shouldDeferResponse(store, request)) {
-      this.#deferredSinceMs.delete(from);
-      return false;
-    }
-    if (membership.find(from)?.isUp !== true || !puller.willRepairFrom(from)) return false;
-    if (puller.activePeer === from) return true;
-    const sinceMs = this.#deferredSinceMs.get(from) ?? monotonicMs;
-    this.#deferredSinceMs.set(from, sinceMs);
-    return monotonicMs - sinceMs < DEFER_MAX_MS;
   }
 
   /** A comparison changes nothing, so its response needs no validation. */

@@ -402,10 +402,7 @@ function flagKindsOf(shape: Shape, hasOwnEntry: boolean): string[] {
 }
 
 function hidesAll(seen: Context, { writers }: Summary): boolean {
-  return [...writers].every(([incarnation, { highest }]) => {
-    const [first, last = 0] = seen.rangesOf(incarnation);
-    return first === 1 && last >= highest;
-  });
+  return [...writers].every(([incarnation, { highest }]) => seen.contiguous(incarnation) >= highest);
 }
 
 /** No siblings if a deletion under way has seen them all. */

@@ -4,7 +4,7 @@
  *
  * That context includes the entry's own dot. So the entry is hidden like a member, also from version 0.6.0, which may restore a backup with it.
  */
-import { ByteReader, ByteWriter, readContext, writeContext } from "../data/codec.ts";
+import { ByteReader, ByteWriter, readStoredContext, writeContext } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
 import type { Siblings } from "../data/entry.ts";
 import type { Stored } from "../policy/stored.ts";
@@ -19,6 +19,6 @@ export function intentContent(seen: Context): Stored {
 export function intentIn(siblings: Siblings): Context | undefined {
   if (siblings.length === 0) return undefined;
   const seen = new Context();
-  for (const { value } of siblings) seen.join(readContext(new ByteReader(value)));
+  for (const { value } of siblings) seen.join(readStoredContext(new ByteReader(value)));
   return seen;
 }

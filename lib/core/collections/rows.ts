@@ -15,7 +15,7 @@
  *
  * All except the last three are derived from the entries (derived.ts), and rebuilt if a version without them has changed the store (rebuild.ts).
  */
-import { ByteReader, ByteWriter, readContext, writeContext } from "../data/codec.ts";
+import { ByteReader, ByteWriter, readStoredContext, writeContext } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { Digest, type Hash128 } from "../data/digest.ts";
 import type { Incarnation } from "../data/dot.ts";
@@ -196,5 +196,5 @@ export function encodeClearing({ seen, next }: Clearing): Uint8Array {
 
 export function decodeClearing(bytes: Uint8Array): Clearing {
   const reader = new ByteReader(bytes);
-  return { seen: readContext(reader), next: reader.fixedChars(reader.left) };
+  return { seen: readStoredContext(reader), next: reader.fixedChars(reader.left) };
 }

@@ -28,8 +28,8 @@ export function seenDots({ summary, own }: KeyState, context: Context, written?:
   for (const { incarnation, counter } of dotsSeenIn(own)) last.set(incarnation, Math.max(counter, last.get(incarnation) ?? 0));
   const vector = written === undefined ? [] : [written];
   for (const [incarnation, counter] of last) {
-    const [first, end] = context.rangesOf(incarnation);
-    if (first === 1 && incarnation !== written?.incarnation) vector.push({ incarnation, counter: Math.min(counter, end!) });
+    const end = context.contiguous(incarnation);
+    if (end > 0 && incarnation !== written?.incarnation) vector.push({ incarnation, counter: Math.min(counter, end) });
   }
   const counts = [...(summary?.writers ?? [])]
     .filter(([incarnation, { highest }]) => isCovered(vector, { incarnation, counter: highest }))

@@ -1,7 +1,7 @@
 /** Writes a collection's entries. Each change is an ordinary write or deletion of one entry, and replicates like any other. */
 import { siblingsIn } from "../data/codec.ts";
-import type { Context } from "../data/context.ts";
-import type { Dot } from "../data/dot.ts";
+import { Context } from "../data/context.ts";
+import { compareDots, type Dot } from "../data/dot.ts";
 import { dotsOf, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../data/entry.ts";
 import { ENTRY, entryAt, MARK, prefixEnd, type EntryKey } from "../data/layout.ts";
 import { membersPrefix } from "../data/reserved-keys.ts";
@@ -35,6 +35,9 @@ const CLEAR_STEP_BYTES = 16 * 1024 * 1024;
  * thousands of collections would overflow the peers' backlog.
  */
 const CLEAR_BATCH_ROWS = 40_000;
+
+/** Each step of a deletion stores the context that it has seen: up to about 128 kB. */
+const CLEARING_RANGES_MAX = 65_536;
 
 /** An entry to push to the peers. */
 export interface ChangedEntry {
@@ -150,7 +153,7 @@ export class CollectionWriter {
 
   /** Deletes all member entries. Of a large collection or in a large write they are only hidden, and `continueClearing` removes them. */
   clear(onlyHides = false): void {
-    const { collections, context, quarantine, history } = this.#store;
+    const { collections, quarantine, history } = this.#store;
     const prefix = membersPrefix(this.#key);
     // Members that the disk has lost would otherwise be restored from a peer.
     if (quarantine.isUsed)
@@ -161,10 +164,20 @@ export class CollectionWriter {
     const isPutOff = onlyHides || this.#isBatchFull;
     if (isPutOff || summary.isClearing || valueCount(summary) > CLEAR_STEP_ENTRIES || summary.bytes > CLEAR_STEP_BYTES) {
       this.hasHidden = true;
-      if (history === undefined) collections.setClearing(this.#key, { seen: context, next: prefix }, true);
-      else this.#putIntent(context);
+      const seen = this.#seenOfMembers(valueCount(summary));
+      if (history === undefined) collections.setClearing(this.#key, { seen, next: prefix }, true);
+      else this.#putIntent(seen);
       if (!isPutOff) this.continueClearing(firstPageRows(summary));
     } else this.removeSeen(() => true);
+  }
+
+  /** A context that holds all members' dots. A lower bound of a large one would not, and those members would outlive the deletion. */
+  #seenOfMembers(values: number): Context {
+    const { collections, context } = this.#store;
+    if (context.rangeCount <= Math.max(CLEARING_RANGES_MAX, values)) return context;
+    const dots: Dot[] = [];
+    for (const [, siblings] of collections.entriesUnder(membersPrefix(this.#key))) dots.push(...dotsOf(siblings));
+    return Context.of(dots.sort(compareDots));
   }
 
   /** Gives a deletion that this node has begun by itself an intent, so that any primary can finish it. */

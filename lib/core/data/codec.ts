@@ -7,9 +7,11 @@
  * Numbers are varints (LEB128) unless a fixed size is stated. Texts and byte strings have a length prefix.
  */
 import { afterVarint, ByteReader, ByteWriter, knownChars, malformed, uint32At } from "./bytes.ts";
+import { BEFORE_FIRST, lastOf, rangeCountOf, writeChunk, type Chunk } from "./chunks/chunk.ts";
 import { Context } from "./context.ts";
 import { compareDots, type Dot } from "./dot.ts";
 import { NO_SIBLINGS, type Sibling, type Siblings } from "./entry.ts";
+import type { Ranges } from "./ranges.ts";
 import { nameWithTouch, touchIn } from "./touched.ts";
 import { nameWithTtlMark, ttlMarkIn, type TtlMark } from "./ttl-version.ts";
 
@@ -24,7 +26,7 @@ export const SIBLINGS_MAX = 4096;
 /** Incarnations in a context: one restart a minute for a month and a half. */
 export const INCARNATIONS_MAX = 65_536;
 
-/** Ranges in a context, across all incarnations. 2^20 ranges take about 3 MB encoded and 16 MB in memory. */
+/** Ranges of a context in one frame, across all incarnations: about 3 MB. A node's own context has no limit. */
 export const RANGES_MAX = 1 << 20;
 
 /** Bytes of a node's name and of a media type. */
@@ -46,38 +48,51 @@ export function writeContext(writer: ByteWriter, context: Context): void {
   writer.varint(context.incarnationCount);
   for (const incarnation of context.incarnations()) {
     writer.fixedChars(incarnation);
-    writeRanges(writer, context.rangesOf(incarnation));
+    writeRanges(writer, context.chunksOf(incarnation));
   }
 }
 
-/** `exceptionsMax`: a tighter limit, for messages whose senders never exceed it. */
+/** For a frame. `exceptionsMax`: a tighter limit, for messages whose senders never exceed it. */
 export function readContext(reader: ByteReader, exceptionsMax = RANGES_MAX): Context {
+  return readContextWithin(reader, RANGES_MAX, exceptionsMax);
+}
+
+/** For a stored value, whose size is its only limit. */
+export function readStoredContext(reader: ByteReader): Context {
+  return readContextWithin(reader, Infinity, Infinity);
+}
+
+function readContextWithin(reader: ByteReader, rangesMax: number, exceptionsMax: number): Context {
   const context = new Context();
   const incarnations = reader.varint(INCARNATIONS_MAX);
-  for (let i = 0; i < incarnations; i++) readRanges(reader, reader.fixedChars(8), context, exceptionsMax);
+  for (let i = 0; i < incarnations; i++) {
+    const incarnation = reader.fixedChars(8);
+    if (context.highest(incarnation) > 0) throw malformed("an incarnation that is named twice");
+    const room = Math.min(rangesMax - context.rangeCount, exceptionsMax - context.exceptionCount + 1);
+    context.adopt(incarnation, readRanges(reader, room, exceptionsMax));
+  }
   return context;
 }
 
 /** Encodes one incarnation's ranges as gaps and lengths, each minus its minimum value. */
-export function writeRanges(writer: ByteWriter, ranges: readonly number[]): void {
-  writer.varint(ranges.length / 2);
-  let last = -1;
-  for (let i = 0; i < ranges.length; i += 2) {
-    writer.varint(ranges[i]! - last - 2);
-    writer.varint(ranges[i + 1]! - ranges[i]!);
-    last = ranges[i + 1]!;
+export function writeRanges(writer: ByteWriter, chunks: readonly Chunk[]): void {
+  writer.varint(chunks.reduce((sum, chunk) => sum + rangeCountOf(chunk), 0));
+  let last = BEFORE_FIRST;
+  for (const chunk of chunks) {
+    writeChunk(writer, chunk, last);
+    last = lastOf(chunk);
   }
 }
 
-export function readRanges(reader: ByteReader, incarnation: string, into: Context, exceptionsMax = RANGES_MAX): void {
-  const count = reader.varint(RANGES_MAX);
-  if (count === 0 || into.highest(incarnation) > 0) throw malformed("an incarnation without dots, or named twice");
-  if (into.incarnationCount + into.exceptionCount + count > RANGES_MAX) throw malformed(`a context of over ${RANGES_MAX} ranges`);
-  if (into.exceptionCount + count - 1 > exceptionsMax) throw malformed(`a context of over ${exceptionsMax} exceptions`);
+/** `limit`: the number that an error names. */
+export function readRanges(reader: ByteReader, rangesMax: number, limit = rangesMax): Ranges {
+  const count = reader.varint(Number.MAX_SAFE_INTEGER);
+  if (count === 0) throw malformed("an incarnation without dots");
+  if (count > rangesMax) throw malformed(`a context of over ${limit} exceptions`);
   // Each range takes at least two bytes. Allocate the final size at once, because a growing array temporarily needs three times the memory.
   if (2 * count > reader.left) throw malformed(`${count} ranges in ${reader.left} bytes`);
   const ranges = new Array<number>(2 * count);
-  let last = -1;
+  let last = BEFORE_FIRST;
   for (let i = 0; i < count; i++) {
     const from = last + 2 + reader.varint(0xffff_ffff);
     const to = from + reader.varint(0xffff_ffff);
@@ -86,7 +101,7 @@ export function readRanges(reader: ByteReader, incarnation: string, into: Contex
     ranges[2 * i + 1] = to;
     last = to;
   }
-  into.adopt(incarnation, ranges);
+  return ranges;
 }
 
 export function writeDot(writer: ByteWriter, dot: Dot): void {

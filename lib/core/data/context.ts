@@ -7,17 +7,27 @@
  *
  * Each writer numbers its writes 1, 2, 3, … (dot.ts). The context keeps ranges of these counters per writer, usually a single one such as
  * 1–5000. A write that arrives out of order starts a second range. The gap is an exception, and the ranges merge when it is filled.
+ * A context may have any number of gaps (chunks/counter-set.ts).
  *
  * Joining contexts is commutative, associative and idempotent (test/core/data/context.test.ts).
  */
-import type { Dot, Incarnation } from "./dot.ts";
-import { firstRangeEndingAtOrAfter, includes, joined, without, type Ranges } from "./ranges.ts";
+import { rangesIn, unpack, type Chunk } from "./chunks/chunk.ts";
+import { CounterSet } from "./chunks/counter-set.ts";
+import { COUNTER_MAX, type Dot, type Incarnation } from "./dot.ts";
+import type { Ranges } from "./ranges.ts";
+
+/** Stands in for a writer of whom nothing was seen. It is never modified. */
+const NONE = new CounterSet();
+
+/** Comparing this many pieces takes about a millisecond. */
+const PART_PIECES_MAX = 64;
 
 export class Context {
-  readonly #ranges = new Map<Incarnation, Ranges>();
+  /** No set in here is empty. */
+  readonly #writers = new Map<Incarnation, CounterSet>();
   #rangeCount = 0;
 
-  /** Builds a context from dots; for tests and small sets. */
+  /** Builds a context from dots. For many dots, it is fastest if they are in order. */
   static of(dots: Iterable<Dot>): Context {
     const context = new Context();
     for (const dot of dots) context.add(dot);
@@ -25,25 +35,39 @@ export class Context {
   }
 
   get incarnationCount(): number {
-    return this.#ranges.size;
+    return this.#writers.size;
   }
 
-  /** The number of gaps between ranges. Each costs memory. */
+  get rangeCount(): number {
+    return this.#rangeCount;
+  }
+
+  /** The number of gaps between ranges. */
   get exceptionCount(): number {
-    return this.#rangeCount - this.#ranges.size;
+    return this.#rangeCount - this.#writers.size;
   }
 
   get isEmpty(): boolean {
-    return this.#ranges.size === 0;
+    return this.#writers.size === 0;
   }
 
   incarnations(): IterableIterator<Incarnation> {
-    return this.#ranges.keys();
+    return this.#writers.keys();
   }
 
-  /** The ranges of one writer: from, to, from, to, … Not to be modified, and valid until the next change. */
-  rangesOf(incarnation: Incarnation): readonly number[] {
-    return this.#ranges.get(incarnation) ?? [];
+  /** The counters of one writer. Not to be modified, and valid until the next change. */
+  chunksOf(incarnation: Incarnation): readonly Chunk[] {
+    return this.#of(incarnation).chunks;
+  }
+
+  /** All ranges of one writer: from, to, from, to, … Where there may be millions, use `rangesWithin`. */
+  rangesOf(incarnation: Incarnation): Ranges {
+    return this.rangesWithin(incarnation, 1, COUNTER_MAX);
+  }
+
+  /** The first `rangesMax` ranges of one writer between two counters, which are inclusive. */
+  rangesWithin(incarnation: Incarnation, from: number, to: number, rangesMax = Infinity): Ranges {
+    return this.#of(incarnation).within(from, to, rangesMax);
   }
 
   has(dot: Dot): boolean {
@@ -51,185 +75,158 @@ export class Context {
   }
 
   hasCounter(incarnation: Incarnation, counter: number): boolean {
-    const ranges = this.#ranges.get(incarnation);
-    if (ranges === undefined) return false;
-    const at = firstRangeEndingAtOrAfter(ranges, counter);
-    return at < ranges.length && ranges[at]! <= counter;
+    return this.#of(incarnation).share(counter, counter) === "all";
   }
 
   /** The highest counter seen from a writer; 0 if there is none. */
   highest(incarnation: Incarnation): number {
-    const ranges = this.#ranges.get(incarnation);
-    return ranges === undefined ? 0 : ranges[ranges.length - 1]!;
+    return this.#of(incarnation).highest;
+  }
+
+  /** The highest counter up to which all of a writer's dots were seen; 0 if its first one is missing. */
+  contiguous(incarnation: Incarnation): number {
+    const [first, last = 0] = this.rangesWithin(incarnation, 1, COUNTER_MAX, 1);
+    return first === 1 ? last : 0;
   }
 
   /** Adds a write. Returns false if it was there already. */
   add(dot: Dot): boolean {
-    const ranges = this.#ranges.get(dot.incarnation);
-    if (ranges !== undefined && ranges[ranges.length - 1] === dot.counter - 1) {
-      ranges[ranges.length - 1] = dot.counter;
-      return true;
-    }
     return this.addRange(dot.incarnation, dot.counter, dot.counter);
   }
 
   /** Adds the writes from..to. Returns false if all of them were there already. */
   addRange(incarnation: Incarnation, from: number, to: number): boolean {
-    let ranges = this.#ranges.get(incarnation);
-    if (ranges === undefined) {
-      ranges = [];
-      this.#ranges.set(incarnation, ranges);
-    }
-    const first = firstRangeEndingAtOrAfter(ranges, from - 1);
-    if (first < ranges.length && ranges[first]! <= from && ranges[first + 1]! >= to) return false;
-    let last = first;
-    let low = from;
-    let high = to;
-    while (last < ranges.length && ranges[last]! <= to + 1) {
-      low = Math.min(low, ranges[last]!);
-      high = Math.max(high, ranges[last + 1]!);
-      last += 2;
-    }
-    this.#rangeCount += 1 - (last - first) / 2;
-    if (first === ranges.length) ranges.push(low, high);
-    else ranges.splice(first, last - first, low, high);
-    return true;
+    const counters = this.#toExtend(incarnation);
+    const before = counters.rangeCount;
+    const isNew = counters.add(from, to);
+    this.#rangeCount += counters.rangeCount - before;
+    return isNew;
   }
 
-  /** Adds the ranges of a new writer: sorted, with gaps between them. */
+  /** Adds sorted ranges that begin after a gap behind the writer's others. They begin a new chunk. */
   adopt(incarnation: Incarnation, ranges: Ranges): void {
-    this.#replace(incarnation, ranges);
+    if (ranges.length === 0) return;
+    this.#toExtend(incarnation).appendApart(ranges);
+    this.#rangeCount += ranges.length / 2;
   }
 
   /** Removes a write, so that a repair fetches it again. Returns false if it was absent. */
-  remove({ incarnation, counter }: Dot): boolean {
-    const ranges = this.#ranges.get(incarnation);
-    if (ranges === undefined || !this.hasCounter(incarnation, counter)) return false;
-    const left = without(ranges, [counter, counter]);
-    this.#replace(incarnation, left);
-    if (left.length === 0) this.#ranges.delete(incarnation);
+  remove(dot: Dot): boolean {
+    if (!this.has(dot)) return false;
+    this.subtract(Context.of([dot]));
     return true;
   }
 
   /** Removes all writes of the other context. */
   subtract(other: Context): void {
-    for (const [incarnation, theirs] of other.#ranges) {
-      const rest = without(this.#ranges.get(incarnation) ?? [], theirs);
-      this.#replace(incarnation, rest);
-      if (rest.length === 0) this.#ranges.delete(incarnation);
-    }
+    for (const [incarnation, theirs] of other.#writers) this.#set(incarnation, this.#of(incarnation).minus(theirs));
   }
 
   /** Adds all writes of the other context. */
   join(other: Context): void {
-    for (const [incarnation, theirs] of other.#ranges) {
-      const mine = this.#ranges.get(incarnation);
-      if (mine === undefined) this.#replace(incarnation, theirs.slice());
-      else if (theirs[0]! > mine[mine.length - 1]! + 1) this.#append(mine, theirs);
-      else if (theirs.length <= 8) for (let i = 0; i < theirs.length; i += 2) this.addRange(incarnation, theirs[i]!, theirs[i + 1]!);
-      else this.#replace(incarnation, joined(mine, theirs));
+    for (const [incarnation, theirs] of other.#writers) {
+      const mine = this.#toExtend(incarnation);
+      const before = mine.rangeCount;
+      mine.join(theirs);
+      this.#rangeCount += mine.rangeCount - before;
     }
   }
 
-  /** Appends in place, because copying a large context for each piece would be slow. */
-  #append(mine: Ranges, later: readonly number[]): void {
-    for (const bound of later) mine.push(bound);
-    this.#rangeCount += later.length / 2;
-  }
-
   clone(): Context {
-    const copy = new Context();
-    for (const [incarnation, ranges] of this.#ranges) copy.#replace(incarnation, ranges.slice());
-    return copy;
+    return this.only(this.incarnations());
   }
 
   /** A copy with the writes of these writers only. */
   only(incarnations: Iterable<Incarnation>): Context {
     const part = new Context();
-    for (const incarnation of incarnations) {
-      const ranges = this.#ranges.get(incarnation);
-      if (ranges !== undefined) part.#replace(incarnation, ranges.slice());
-    }
+    for (const incarnation of incarnations) part.#set(incarnation, this.#of(incarnation).clone());
     return part;
   }
 
-  /** The writes that are in this context and not in the other. */
-  minus(other: Context): Context {
+  /** The writes that are in this context and not in the other. It may stop once the result has more than `exceptionsMax` gaps. */
+  minus(other: Context, exceptionsMax = Infinity): Context {
     const rest = new Context();
-    for (const [incarnation, mine] of this.#ranges) {
-      const left = without(mine, other.#ranges.get(incarnation) ?? []);
-      if (left.length > 0) rest.#replace(incarnation, left);
+    for (const [incarnation, mine] of this.#writers) {
+      if (rest.exceptionCount > exceptionsMax) break;
+      rest.#set(incarnation, mine.minus(other.#of(incarnation), exceptionsMax - rest.exceptionCount + 1));
     }
     return rest;
   }
 
-  /** The writes of one writer between two counters (inclusive), as ranges. */
-  rangesWithin(incarnation: Incarnation, from: number, to: number): number[] {
-    const ranges = this.#ranges.get(incarnation) ?? [];
-    const cut: number[] = [];
-    for (let i = firstRangeEndingAtOrAfter(ranges, from); i < ranges.length && ranges[i]! <= to; i += 2) {
-      cut.push(Math.max(ranges[i]!, from), Math.min(ranges[i + 1]!, to));
+  /**
+   * Like `minus`, in parts of at most `rangesMax` ranges. Each takes a bounded time, so some may be empty. Neither context may change
+   * meanwhile.
+   */
+  *partsOutside(other: Context, rangesMax: number): Generator<Context, void> {
+    let part = new Context();
+    for (const [incarnation, mine] of this.#writers) {
+      let pieces = 0;
+      for (const piece of mine.outside(other.#of(incarnation))) {
+        for (let ranges = unpack(piece), at = 0; at < ranges.length;) {
+          if (part.#rangeCount >= rangesMax) part = yield* renewed(part);
+          const taken = ranges.slice(at, at + 2 * (rangesMax - part.#rangeCount));
+          part.adopt(incarnation, taken);
+          at += taken.length;
+        }
+        if (++pieces % PART_PIECES_MAX === 0) part = yield* renewed(part);
+      }
     }
-    return cut;
+    if (!part.isEmpty) yield part;
   }
 
   covers(other: Context): boolean {
-    for (const [incarnation, theirs] of other.#ranges) {
-      const mine = this.#ranges.get(incarnation);
-      if (mine === undefined || !includes(mine, theirs)) return false;
-    }
+    for (const [incarnation, theirs] of other.#writers) if (theirs.minus(this.#of(incarnation), 0).rangeCount > 0) return false;
     return true;
   }
 
   overlaps(other: Context): boolean {
-    for (const [incarnation, mine] of this.#ranges) {
-      const theirs = other.#ranges.get(incarnation);
-      if (theirs === undefined) continue;
-      for (let i = 0; i < mine.length; i += 2) {
-        const at = firstRangeEndingAtOrAfter(theirs, mine[i]!);
-        if (at < theirs.length && theirs[at]! <= mine[i + 1]!) return true;
-      }
-    }
+    for (const [incarnation, mine] of this.#writers) if (mine.overlaps(other.#of(incarnation))) return true;
     return false;
   }
 
   /** The number of writes in the context. */
   dotCount(): number {
     let dots = 0;
-    for (const ranges of this.#ranges.values()) for (let i = 0; i < ranges.length; i += 2) dots += 1 + ranges[i + 1]! - ranges[i]!;
+    for (const counters of this.#writers.values()) dots += counters.size;
     return dots;
   }
 
   equals(other: Context): boolean {
-    if (this.#rangeCount !== other.#rangeCount || this.#ranges.size !== other.#ranges.size) return false;
-    for (const [incarnation, mine] of this.#ranges) {
-      const theirs = other.#ranges.get(incarnation);
-      if (theirs?.length !== mine.length) return false;
-      for (let i = 0; i < mine.length; i++) if (mine[i] !== theirs[i]) return false;
-    }
-    return true;
+    return this.#rangeCount === other.#rangeCount && this.dotCount() === other.dotCount() && this.covers(other);
   }
 
   /**
    * A subset with at most `exceptionsMax` gaps, for messages that need not be complete. Reporting fewer writes is safe: the peer only sends
-   * or keeps more than necessary.
+   * or keeps more than necessary. It is this context itself if that is small enough.
    */
   lowerBound(exceptionsMax: number): Context {
     if (this.exceptionCount <= exceptionsMax) return this;
     const bound = new Context();
-    let left = exceptionsMax;
-    for (const [incarnation, ranges] of this.#ranges) {
-      const kept = ranges.slice(0, 2 + 2 * Math.min(left, ranges.length / 2 - 1));
-      left -= kept.length / 2 - 1;
-      bound.#replace(incarnation, kept);
-    }
+    for (const [incarnation, mine] of this.#writers)
+      bound.adopt(incarnation, mine.within(1, COUNTER_MAX, 1 + exceptionsMax - bound.exceptionCount));
     return bound;
   }
 
-  *dots(): Generator<Dot> {
-    for (const [incarnation, ranges] of this.#ranges) {
-      for (let i = 0; i < ranges.length; i += 2) {
-        for (let counter = ranges[i]!; counter <= ranges[i + 1]!; counter++) yield { incarnation, counter };
+  /** A subset without gaps: the last range of each writer. */
+  lastRanges(): Context {
+    const last = new Context();
+    for (const [incarnation, { chunks }] of this.#writers) last.adopt(incarnation, rangesIn(chunks.at(-1)!).slice(-2));
+    return last;
+  }
+
+  /** A superset without gaps: each writer's counters from 1 to the highest. */
+  upperBound(): Context {
+    const bound = new Context();
+    for (const [incarnation, { highest }] of this.#writers) bound.addRange(incarnation, 1, highest);
+    return bound;
+  }
+
+  *dots(): Generator<Dot, void> {
+    for (const [incarnation, { chunks }] of this.#writers) {
+      for (const chunk of chunks) {
+        for (let ranges = unpack(chunk), i = 0; i < ranges.length; i += 2) {
+          for (let counter = ranges[i]!; counter <= ranges[i + 1]!; counter++) yield { incarnation, counter };
+        }
       }
     }
   }
@@ -238,38 +235,33 @@ export class Context {
   firstDots(dotsMax: number): Context {
     const first = new Context();
     let left = dotsMax;
-    for (const [incarnation, ranges] of this.#ranges) {
-      for (let i = 0; i < ranges.length && left > 0; i += 2) {
-        const to = Math.min(ranges[i + 1]!, ranges[i]! + left - 1);
-        first.addRange(incarnation, ranges[i]!, to);
-        left -= to - ranges[i]! + 1;
-      }
+    for (const dot of this.dots()) {
+      if (left-- <= 0) break;
+      first.add(dot);
     }
     return first;
   }
 
-  #replace(incarnation: Incarnation, ranges: Ranges): void {
-    this.#rangeCount += (ranges.length - (this.#ranges.get(incarnation)?.length ?? 0)) / 2;
-    this.#ranges.set(incarnation, ranges);
+  #of(incarnation: Incarnation): CounterSet {
+    return this.#writers.get(incarnation) ?? NONE;
+  }
+
+  /** The caller must add something to the set. */
+  #toExtend(incarnation: Incarnation): CounterSet {
+    let counters = this.#writers.get(incarnation);
+    if (counters === undefined) this.#writers.set(incarnation, (counters = new CounterSet()));
+    return counters;
+  }
+
+  #set(incarnation: Incarnation, counters: CounterSet): void {
+    this.#rangeCount += counters.rangeCount - this.#of(incarnation).rangeCount;
+    if (counters.rangeCount === 0) this.#writers.delete(incarnation);
+    else this.#writers.set(incarnation, counters);
   }
 }
 
-/** Splits a context into parts of at most `rangesMax` ranges, so that a large one can be processed in slices. */
-export function partsOf(context: Context, rangesMax: number): Context[] {
-  const parts: Context[] = [];
-  let rangesLeft = 0;
-  for (const incarnation of context.incarnations()) {
-    const ranges = context.rangesOf(incarnation);
-    for (let from = 0; from < ranges.length;) {
-      if (rangesLeft === 0) {
-        parts.push(new Context());
-        rangesLeft = rangesMax;
-      }
-      const taken = ranges.slice(from, from + 2 * rangesLeft);
-      parts[parts.length - 1]!.adopt(incarnation, taken);
-      from += taken.length;
-      rangesLeft -= taken.length / 2;
-    }
-  }
-  return parts;
+/** Yields a finished part, and returns the next one. */
+function* renewed(part: Context): Generator<Context, Context> {
+  yield part;
+  return new Context();
 }

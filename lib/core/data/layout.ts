@@ -2,7 +2,7 @@
  * The storage layout. All rows are in one ordered map, and the first character of a row's key gives its kind:
  *
  *   m                      totals of the whole store: digests, counts, clock
- *   c <incarnation>        the writes seen from one writer (context.ts)
+ *   c <incarnation>        the writes seen from one writer, in several rows if they have many gaps (rows/context-rows.ts)
  *   e <key>                the values of one key
  *   i <dot>                → the key that holds this write; repairs use it to find new writes
  *   x <ms> <dot>           → the key of a value that expires at that time

@@ -26,9 +26,9 @@ export const RELATIVE_EXCEPTIONS_MAX = 65_536;
  * computed. It becomes part of the result and must not be modified afterwards.
  */
 export function relativeTo(seen: Context, context: Context, known?: Context): RelativeContext {
-  if (seen.isEmpty || isFarApart(seen, context)) return wholeContext(context);
-  const gained = known ?? context.minus(seen);
-  const lacked = seen.minus(context);
+  if (seen.isEmpty) return wholeContext(context);
+  const gained = known ?? context.minus(seen, RELATIVE_EXCEPTIONS_MAX);
+  const lacked = seen.minus(context, RELATIVE_EXCEPTIONS_MAX);
   const isSmaller = contextBytes(gained) + contextBytes(lacked) < contextBytes(context);
   return isSmaller && fits(gained) && fits(lacked) ? { from: "seen", gained, lacked } : wholeContext(context);
 }
@@ -38,14 +38,9 @@ export function relativeTo(seen: Context, context: Context, known?: Context): Re
  * `relativeTo`.
  */
 export function boundRelativeTo(seen: Context, context: Context, exceptionsMax: number, gained: Context): RelativeContext {
-  const lacked = isFarApart(seen, context) ? undefined : seen.minus(context);
-  if (lacked === undefined || !fits(lacked)) return wholeContext(context.lowerBound(exceptionsMax));
+  const lacked = seen.minus(context, RELATIVE_EXCEPTIONS_MAX);
+  if (!fits(lacked)) return wholeContext(context.lowerBound(exceptionsMax));
   return { from: "seen", gained: gained.lowerBound(exceptionsMax), lacked };
-}
-
-/** Detects an oversized difference without computing it: each gap that only `seen` has must appear in `gained` or in `lacked`. */
-function isFarApart(seen: Context, context: Context): boolean {
-  return seen.exceptionCount > context.exceptionCount + 2 * RELATIVE_EXCEPTIONS_MAX;
 }
 
 function fits({ exceptionCount }: Context): boolean {
@@ -66,7 +61,7 @@ export function absoluteOf({ from, gained, lacked }: RelativeContext, seen: Cont
 
 /** The approximate encoded size. */
 export function contextBytes(context: Context): number {
-  return INCARNATION_BYTES * context.incarnationCount + RANGE_BYTES * (context.incarnationCount + context.exceptionCount);
+  return INCARNATION_BYTES * context.incarnationCount + RANGE_BYTES * context.rangeCount;
 }
 
 /** Eight bytes, and the number of ranges. */

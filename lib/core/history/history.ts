@@ -10,14 +10,16 @@
  *           └──────────────lead, after beginAnew─────────────┘
  */
 import { ByteReader, bytesOfChars, ByteWriter, charsOfBytes } from "../data/bytes.ts";
-import { encodeSiblings, NO_RECORD, readContext, siblingsIn, writeContext } from "../data/codec.ts";
+import { encodeSiblings, NO_RECORD, siblingsIn } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
-import type { Digest } from "../data/digest.ts";
+import type { Digest, DigestKey } from "../data/digest.ts";
 import { dotsOf, type Siblings } from "../data/entry.ts";
 import { DOUBT, POINT, prefixEnd, UNDO, type EntryKey } from "../data/layout.ts";
 import type { VoterRecord } from "../interface/voters.ts";
 import type { Random, StorageChange } from "../ports.ts";
+import { PointContext } from "./point-context.ts";
 import type { Overlay } from "../rows/overlay.ts";
+import { hashOfContext } from "../rows/store-records.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 import type { Summary } from "../wire/message.ts";
 import { comparePoints, DIGEST_BYTES, readOffice, readPoint, writeOffice, writePoint, type Office, type Point } from "../wire/point.ts";
@@ -30,6 +32,7 @@ import type { Quarantine } from "../store/quarantine.ts";
 
 /** The part of the store that the history needs. */
 export interface HistoryStore {
+  readonly options: { readonly digestKey: DigestKey };
   readonly context: Context;
   readonly dotRoot: Digest;
   readonly lineage: Lineage;
@@ -71,6 +74,7 @@ export class History {
   readonly #store: HistoryStore;
   readonly #overlay: Overlay;
   readonly #touch: () => void;
+  readonly #pointContext: PointContext;
   #standing: Standing;
   #doubt: Office | undefined;
   /** The entries that the open batch has changed, as they were before it. */
@@ -85,6 +89,7 @@ export class History {
     this.#store = store;
     this.#overlay = overlay;
     this.#touch = touch;
+    this.#pointContext = new PointContext(overlay);
     this.#standing = this.#load();
     if (!this.isTorn) this.#saved = "none";
     const { point } = this;
@@ -194,9 +199,9 @@ export class History {
     if (point !== undefined) writePoint(writer, point);
     if (standing.is === "following" && this.isTorn) {
       writer.fixedChars(this.#digest);
-      writeContext(writer, standing.context);
+      this.#pointContext.write(writer, standing.context);
       this.#saveOld(standing.point);
-    }
+    } else if (standing.is !== "following" || PointContext.fitsInRow(standing.context)) this.#pointContext.clear();
     // A copy can return to its point without taking it again, and what it had in between is no way back.
     this.#old.clear();
     this.#overlay.set(POINT, point && writer.view());
@@ -297,7 +302,9 @@ export class History {
     const point = readPoint(reader);
     const isTorn = reader.left > 0;
     if ((isTorn ? reader.fixedChars(DIGEST_BYTES) : point.digest) !== this.#digest) return { is: "without-point" };
-    return { is: "following", point, context: isTorn ? readContext(reader) : this.#store.context.clone() };
+    const isRight = (context: Context): boolean => point.digest.endsWith(hashOfContext(this.#store.options.digestKey, context));
+    const context = isTorn ? this.#pointContext.read(reader, isRight) : this.#store.context.clone();
+    return context === undefined ? { is: "without-point" } : { is: "following", point, context };
   }
 }
 

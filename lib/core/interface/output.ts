@@ -78,6 +78,8 @@ export interface RepairReceipt {
   readonly dropped: number;
   /** The number of values kept although the peer has seen them and does not hold them, because it could not prove their deletion. */
   readonly kept: number;
+  /** The number of entries that this node lacks because it had no room for them. Concurrent values that fit on no node do not count. */
+  readonly refused: number;
   /** Frame bytes received and sent, without HTTP overhead. `entryBytesIn` is the part of `bytesIn` taken by entries. */
   readonly bytesIn: number;
   readonly bytesOut: number;

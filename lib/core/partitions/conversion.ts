@@ -9,12 +9,13 @@
  */
 import { CLEARING } from "../collections/rows.ts";
 import { decodeSiblings } from "../data/codec.ts";
-import { contextAt, DELETED, ENTRY, EXPIRY, INDEX, keyOfRow, MARK, META, prefixEnd, SEVERAL, type EntryKey } from "../data/layout.ts";
+import { DELETED, ENTRY, EXPIRY, INDEX, keyOfRow, MARK, META, prefixEnd, SEVERAL, type EntryKey } from "../data/layout.ts";
 import { Tally } from "../data/tally.ts";
 import { ConcordError } from "../errors.ts";
 import type { Storage, StorageChange, StorageKey } from "../ports.ts";
 import { RowPack } from "../rows/row-pack.ts";
-import { contextRecord, decodeMeta, encodeMeta, metaOf } from "../rows/store-records.ts";
+import { rowsOfContext } from "../rows/context-rows.ts";
+import { decodeMeta, encodeMeta, metaOf } from "../rows/store-records.ts";
 import { hasRows, readPastDamage, type Row } from "../rows/walk.ts";
 import { Scrub } from "../store/scrub.ts";
 import { openStore } from "../store/store-open.ts";
@@ -56,7 +57,7 @@ export async function convertToPartitions(storage: Storage, options: StoreOption
   const { context } = store;
   const record = storage.get(META);
   const stamp = record === undefined ? { ms: 0, tick: 0 } : decodeMeta(record).stamp;
-  const contextRows = Array.from(context.incarnations(), (one) => ({ key: contextAt(one), value: contextRecord(context, one) }));
+  const contextRows = rowsOfContext(context);
   const totals = new RowPack();
   for (const [partition, tally] of tallies.entries()) {
     // The writes of other partitions count as removed here.

@@ -1,16 +1,14 @@
 /**
- * The store's metadata records: its totals, and its context (all writes that it has ever seen).
+ * The store's metadata records: its totals, and the hash of its context. context-rows.ts stores the context itself.
  *
  * The totals are written with every batch, so that a store opens without reading all entries.
  */
-import { ByteReader, ByteWriter, readRanges, writeRanges } from "../data/codec.ts";
+import { checksumOf, type Chunk } from "../data/chunks/chunk.ts";
+import { ByteReader, ByteWriter, RANGES_MAX, writeRanges } from "../data/codec.ts";
 import { shortHash, type DigestKey, type Hash128 } from "../data/digest.ts";
 import type { Tally } from "../data/tally.ts";
 import type { Stamp } from "../data/time.ts";
-import { Context } from "../data/context.ts";
-import type { Incarnation } from "../data/dot.ts";
-import { prefixEnd, CONTEXT } from "../data/layout.ts";
-import type { StorageReader } from "../ports.ts";
+import type { Context } from "../data/context.ts";
 
 export interface Meta {
   readonly root: Hash128;
@@ -67,39 +65,23 @@ export function decodeMeta(bytes: Uint8Array): Meta {
   return meta;
 }
 
-/** Rows read at once. */
-const PAGE_ROWS = 1024;
-
-/** An 8-byte hash that does not depend on the order in which incarnations were added. */
+/**
+ * An 8-byte hash that depends only on the set of dots. It is part of the protocol. A context that no frame can hold is hashed by its chunks'
+ * checksums, because its encoding would take too long.
+ */
 export function hashOfContext(digestKey: DigestKey, context: Context): string {
   const writer = new ByteWriter();
+  const write = context.rangeCount <= RANGES_MAX ? writeRanges : writeChecksum;
   for (const incarnation of [...context.incarnations()].sort()) {
     writer.fixedChars(incarnation);
-    writeRanges(writer, context.rangesOf(incarnation));
+    write(writer, context.chunksOf(incarnation));
   }
   return shortHash(digestKey, writer.view());
 }
 
-/**
- * Encodes one incarnation's part of the context; undefined if none of its dots has been seen. With one record per incarnation, a batch
- * writes only the parts that changed.
- */
-export function contextRecord(context: Context, incarnation: Incarnation): Uint8Array | undefined {
-  const ranges = context.rangesOf(incarnation);
-  if (ranges.length === 0) return undefined;
-  const writer = new ByteWriter();
-  writeRanges(writer, ranges);
-  return writer.view();
-}
-
-/** Throws `malformed` if a row cannot be decoded, or `damaged` if its checksum does not match. */
-export function loadContext(reader: StorageReader): Context {
-  const context = new Context();
-  let from = CONTEXT;
-  for (;;) {
-    const page = reader.range(from, prefixEnd(CONTEXT), PAGE_ROWS);
-    for (const row of page.rows) readRanges(new ByteReader(row.value), row.key.slice(CONTEXT.length), context);
-    if (!page.more) return context;
-    from = page.rows[page.rows.length - 1]!.key + "\0";
-  }
+function writeChecksum(writer: ByteWriter, chunks: readonly Chunk[]): void {
+  const checksums = chunks.map(checksumOf);
+  // No list of ranges begins with a count of 0.
+  writer.varint(0);
+  for (const half of [0, 1] as const) writer.uint32(checksums.reduce((sum, checksum) => (sum + checksum[half]) >>> 0, 0));
 }

@@ -7,16 +7,7 @@
  * CPU time on three nodes.
  */
 import type { MergeOutcome } from "./change.ts";
-import {
-  decodeSiblings,
-  digestAfter,
-  firstDotIn,
-  INCARNATIONS_MAX,
-  lastingTypeAt,
-  siblingsIn,
-  singleSibling,
-  RANGES_MAX,
-} from "../data/codec.ts";
+import { decodeSiblings, digestAfter, firstDotIn, INCARNATIONS_MAX, lastingTypeAt, siblingsIn, singleSibling } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { contentHashIn, type DigestKey, type Hash128 } from "../data/digest.ts";
 import { sameDot, type Dot, type Incarnation } from "../data/dot.ts";
@@ -96,8 +87,7 @@ export function arrivalOf(
   if (touched !== undefined || expiresAtMs !== 0 || isFarAhead(stamp, nowMs)) return undefined;
   const { context, incarnation } = store;
   if (context.has(dot) || dot.incarnation === incarnation) return undefined;
-  if (context.incarnationCount >= INCARNATIONS_MAX || context.incarnationCount + context.exceptionCount + gone.length >= RANGES_MAX)
-    return undefined;
+  if (context.incarnationCount >= INCARNATIONS_MAX) return undefined;
   const digest = contentHashIn(store.options.digestKey, key, contentType, record, single.valueAt);
   for (let i = 0; i < 16; i++) if (digest.charCodeAt(i) !== record[single.digestAt + i]) return undefined;
   return { arrival: new Arrival(key, record, dot, old), stamp, digest };

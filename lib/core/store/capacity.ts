@@ -1,5 +1,5 @@
-/** Limits on the size of a key's values and of the context. They are checked before anything changes. */
-import { INCARNATIONS_MAX, RANGES_MAX, SIBLINGS_MAX } from "../data/codec.ts";
+/** Limits on the size of a key's values, and on the context's incarnations. They are checked before anything changes. */
+import { INCARNATIONS_MAX, SIBLINGS_MAX } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import type { Siblings } from "../data/entry.ts";
 import type { Incarnation } from "../data/dot.ts";
@@ -40,17 +40,13 @@ export function checkWriteCapacity(kept: Siblings, value: Uint8Array, alongside:
   }
 }
 
-/** Throws `overloaded` if the merged entry would be too large, or the context would have too many gaps. */
-export function checkMergeCapacity(merged: Siblings, gone: number, context: Context): void {
+/** Throws `overloaded` if the merged entry would be too large. */
+export function checkMergeCapacity(merged: Siblings): void {
   if (merged.length > SIBLINGS_MAX) throw new ConcordError("overloaded", `the key holds over ${SIBLINGS_MAX} siblings`);
   const bytes = merged.reduce((sum, { value }) => sum + value.length, 0);
   if (bytes > MERGED_BYTES_MAX) {
     const message = `the key's concurrent values would take ${bytes} bytes; the limit is ${MERGED_BYTES_MAX}: replace or delete some on the nodes that hold them`;
     throw new ConcordError("overloaded", message);
-  }
-  if (context.incarnationCount + context.exceptionCount + merged.length + gone > RANGES_MAX) {
-    const fix = "if repairs keep ending like this, restore a backup of the peer as this node's folder";
-    throw new ConcordError("overloaded", `over ${RANGES_MAX} writes have arrived out of order, which is the limit; ${fix}`);
   }
 }
 
@@ -73,17 +69,9 @@ export function checkIncarnationCapacity(writer: Writer): void {
   throw new ConcordError("overloaded", message);
 }
 
-/** Throws PeerFault if the union of the peer's context and the local one would be too large. */
+/** Throws PeerFault if the union of the two contexts would hold too many incarnations. */
 export function checkJoinCapacity(context: Context, newDots: Context): void {
-  const { incarnationCount: identities, exceptionCount: gaps } = newDots;
-  if (fits(context.incarnationCount + identities, context.exceptionCount + gaps)) return;
-  // The new dots may fill gaps and shrink the context, so compute the actual union.
-  const union = context.clone();
-  union.join(newDots);
-  if (fits(union.incarnationCount, union.exceptionCount)) return;
-  throw new PeerFault("context", "its context holds more identities or gaps than can be remembered");
-}
-
-function fits(identities: number, gaps: number): boolean {
-  return identities <= INCARNATIONS_MAX && identities + gaps <= RANGES_MAX;
+  if (context.incarnationCount + newDots.incarnationCount <= INCARNATIONS_MAX) return;
+  if (new Set([...context.incarnations(), ...newDots.incarnations()]).size <= INCARNATIONS_MAX) return;
+  throw new PeerFault("context", "its context holds more identities than can be remembered");
 }

@@ -49,7 +49,7 @@ export function checkEntry(
   store: ClaimStore,
   why: "told" | "asked",
 ): Siblings {
-  checkMergeCapacity(merged, entry.gone.length, store.context);
+  checkMergeCapacity(merged);
   checkIncarnations(entry, theirs, store.context);
   checkSameContents(before, theirs);
   if (store.incarnation !== undefined && hasUnissuedDot(entry, theirs, store.incarnation, store.counter)) {

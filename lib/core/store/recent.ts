@@ -11,7 +11,7 @@ import { Ring, type RecentList, type RingPool } from "../data/ring-buffer.ts";
 /** About 2 MB of keys. */
 export const RECENT_DELETIONS_MAX = 16_384;
 
-/** If the set of forgotten deletions has more gaps than this (about 1 MB), all dots seen so far are treated as forgotten. */
+/** If the set of forgotten deletions has more gaps than this, all dots seen so far are treated as forgotten. */
 const FORGOTTEN_EXCEPTIONS_MAX = 65_536;
 
 export interface RecentDeletion {
@@ -60,6 +60,10 @@ export class RecentDeletions {
   #evict(gone: RecentDeletion): void {
     this.#ordered = undefined;
     this.#forgotten.add(gone.dot);
+    this.#limitForgotten();
+  }
+
+  #limitForgotten(): void {
     if (this.#forgotten.exceptionCount > FORGOTTEN_EXCEPTIONS_MAX) this.#forgotten = this.#seen.clone();
   }
 
@@ -71,9 +75,10 @@ export class RecentDeletions {
     return deletions.slice(firstFrom(deletions, from), firstFrom(deletions, to + 1));
   }
 
-  /** Records dots that joined the context without the information which of them were deletions. */
+  /** Records dots that have joined the context without the information which of them were deletions. */
   forget(dots: Context): void {
     this.#forgotten.join(dots);
+    this.#limitForgotten();
   }
 
   /** Whether the list contains every deletion among these dots. */

@@ -13,11 +13,10 @@
  */
 import type { ScrubFix } from "./change.ts";
 import { dotHash, type Digest } from "../data/digest.ts";
-import { dotOfKey, includesDot, type Dot, type DotKey, type Incarnation } from "../data/dot.ts";
+import { dotOfKey, includesDot, type Dot, type DotKey } from "../data/dot.ts";
 import { bytesOfChars } from "../data/bytes.ts";
 import { decodeSiblings } from "../data/codec.ts";
-import { contextRecord } from "../rows/store-records.ts";
-import { contextAt, dotAtEnd, entryAt, EXPIRY, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
+import { dotAtEnd, entryAt, EXPIRY, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
 import { joinMarks, UNKNOWN, type Mark } from "../rows/mark.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
 import type { Store } from "./store.ts";
@@ -47,8 +46,8 @@ export interface ScrubEvidence {
   readonly damagedIndex: Map<DotKey, Dot>;
   /** Rows of the index whose value is missing. */
   readonly orphans: Map<DotKey, DotOfKey>;
-  /** Incarnations whose context record is damaged. */
-  readonly damagedContexts: Set<Incarnation>;
+  /** The damaged rows of the context. */
+  readonly damagedContexts: Set<StorageKey>;
   readonly damagedMarks: Set<EntryKey>;
   /** Keys whose row in the list of conflicts is wrong. */
   readonly several: Set<EntryKey>;
@@ -152,7 +151,7 @@ function fixedRows(
   lost: readonly DotOfKey[],
 ): ScrubFix["rows"] {
   const fixed = new Map(rows);
-  for (const incarnation of damagedContexts) fixed.set(contextAt(incarnation), contextRecord(store.context, incarnation));
+  for (const key of damagedContexts) fixed.set(key, store.contextRows.valueAt(store.context, key));
   for (const key of damagedEntries) fixed.set(entryAt(key), undefined);
   for (const { dot } of [...lost, ...orphans.values()]) fixed.set(indexAt(dot.incarnation, dot.counter), undefined);
   for (const { dot, key } of unindexed.values()) fixed.set(indexAt(dot.incarnation, dot.counter), bytesOfChars(key));

@@ -242,7 +242,7 @@ export class Scrub {
         },
       ),
       this.#segment(CONTEXT, ignore, (key) => {
-        damagedContexts.add(key.slice(CONTEXT.length));
+        damagedContexts.add(key);
       }),
       this.#segment(MARK, ignore, (key) => {
         damagedMarks.add(key.slice(MARK.length));

@@ -14,7 +14,8 @@ import { hasHistoryRows, leaveHistory } from "../history/leave-history.ts";
 import { Scrub } from "./scrub.ts";
 import { decodeSiblings, encodeSiblings } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
-import { contextRecord, loadContext, decodeMeta, encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
+import { loadContext, rowsOfContext } from "../rows/context-rows.ts";
+import { decodeMeta, encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
 import { contentHash, shortHash } from "../data/digest.ts";
 import { dotOfKey, type Dot } from "../data/dot.ts";
@@ -24,7 +25,6 @@ import { ConcordError } from "../errors.ts";
 import {
   prefixEnd,
   CONTEXT,
-  contextAt,
   dotAtEnd,
   ENTRY,
   entryAt,
@@ -148,11 +148,8 @@ async function rebuild(storage: Storage, options: StoreOptions): Promise<void> {
     await storage.write(batch);
     batch = [];
   }
-  const context = contextOfIndex(storage);
-  for (const incarnation of context.incarnations()) {
-    batch.push({ key: contextAt(incarnation), value: contextRecord(context, incarnation) });
-  }
-  await storage.write([...batch, { key: META, value: encodeMeta(metaOf(sums.tally, sums.stamp, options.digestKey)) }]);
+  const meta = { key: META, value: encodeMeta(metaOf(sums.tally, sums.stamp, options.digestKey)) };
+  await storage.write([...rowsOfContext(contextOfIndex(storage)), meta]);
 }
 
 /** Quarantines keys whose entry is missing or damaged, so that they are not reported as nonexistent. */

@@ -17,7 +17,8 @@ import { withOriginals, TouchState, resolveTouches, touchesIn } from "./touches.
 import type { ScrubFix, Change, DotListener, LocalWrite, MergeOutcome, SiblingListener } from "./change.ts";
 import type { Context } from "../data/context.ts";
 import { checkEntry } from "./claims.ts";
-import { contextRecord, hashOfContext, encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
+import { ContextRows } from "../rows/context-rows.ts";
+import { hashOfContext, encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
 import { contentOf, replacedBy, withExpiry, type PlannedWrite } from "./local-write.ts";
 import { Policies } from "../policy/names.ts";
 import { Quarantine } from "./quarantine.ts";
@@ -29,7 +30,7 @@ import { DuplicateCount } from "./duplicates.ts";
 import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
-import { contextAt, dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
+import { dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
 import { History } from "../history/history.ts";
 import { invariant } from "../history/invariant.ts";
 import { Lineage } from "../history/lineage.ts";
@@ -46,6 +47,7 @@ export class Store {
   readonly options: StoreOptions;
   readonly policies: Policies;
   readonly context: Context;
+  readonly contextRows: ContextRows;
   /** Digests and counts of all values. Expired ones count until they are removed. */
   readonly tally: Tally;
   /** The totals of the durable data, without pending changes. */
@@ -87,6 +89,7 @@ export class Store {
     this.policies = options.policies ?? new Policies();
     this.#overlay = new Overlay(storage, shareOf(options.budget, KEPT_BYTES));
     this.context = context;
+    this.contextRows = new ContextRows({ reader: storage, context });
     this.quarantine = new Quarantine(this.#overlay, context, () => this.#touch());
     this.#dots = new DotSource(options.random);
     this.tally = new Tally(options.digestKey, meta);
@@ -258,14 +261,14 @@ export class Store {
   /**
    * Joins the peer's context into the local one. A dot that is seen but not held counts as deleted, so call this only after a repair has
    * verified that nothing is missing. `deletionsNamed`: the peer has listed all deletions that were new here. Throws PeerFault if the
-   * context would become too large.
+   * context would hold too many incarnations.
    */
   joinContext(theirs: Context, deletionsNamed = false): void {
     const news = theirs.minus(this.context);
     if (news.isEmpty) return;
     checkJoinCapacity(this.context, news);
-    if (!deletionsNamed) this.recentDeletions.forget(news);
     this.context.join(news);
+    if (!deletionsNamed) this.recentDeletions.forget(news);
     this.tally.gone += news.dotCount();
     for (const incarnation of news.incarnations()) this.#changedIncarnations.add(incarnation);
     this.#touch();
@@ -380,7 +383,7 @@ export class Store {
   /** Returns all changes since the last call as one storage batch. */
   takeChanges(): StorageBatch {
     if (!this.#changed) return [];
-    for (const changed of this.#changedIncarnations) this.#overlay.set(contextAt(changed), contextRecord(this.context, changed));
+    this.contextRows.write(this.context, this.#changedIncarnations, (key, value) => this.#overlay.set(key, value));
     this.#overlay.set(META, this.#invalid ? undefined : encodeMeta(metaOf(this.tally, this.stamps.latest, this.options.digestKey)));
     this.history?.writeRows();
     this.#changedIncarnations.clear();

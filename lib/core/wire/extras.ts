@@ -16,6 +16,7 @@ import type { Partition } from "../data/placement.ts";
 import { decodeMark, encodeMark, type Mark } from "../rows/mark.ts";
 import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
 import type { PrimaryOptions } from "../interface/primary.ts";
+import { readDotsPage, readDotsRequest, writeDotsPage, writeDotsRequest, type DotsPage, type DotsRequest } from "./dots-page.ts";
 import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Claim } from "./heartbeat.ts";
 import { decodeMemberEntries, encodeMemberEntries, type MemberEntries } from "./member-entries.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
@@ -46,7 +47,7 @@ export interface Extras {
   readonly gap?: number | undefined;
   /** In the acknowledgement of a push: the process that holds the entries, as named in its pings. */
   readonly instance?: string | undefined;
-  /** In a ping, while writes flow: the sender's context (lib/cluster/repair/postponement.ts). */
+  /** In a ping, while writes flow: the sender's context, or its recent part (lib/cluster/repair/postponement.ts). */
   readonly seen?: Context | undefined;
   /** In a ping, only for display: the equal siblings in the sender's copies. A node without a ring has only partition 0. */
   readonly duplicates?: ReadonlyMap<Partition, Duplicates> | undefined;
@@ -58,6 +59,14 @@ export interface Extras {
   readonly gone?: number | undefined;
   /** In the same page: the keys whose value the sender's disk has lost (lib/core/store/quarantine.ts). */
   readonly lost?: ReadonlyMap<EntryKey, Mark> | undefined;
+  /** In a repair request: the sender can fetch a large context in pages (lib/cluster/repair/dot-pages.ts). */
+  readonly readsDotPages?: boolean | undefined;
+  /** In the last page for such a request: its context is only a subset, but has each writer's highest dot. */
+  readonly isContextPartial?: boolean | undefined;
+  /** In a repair request: send a page of dots instead of entries. */
+  readonly dotsRequest?: DotsRequest | undefined;
+  /** In its answer. */
+  readonly dotsPage?: DotsPage | undefined;
   /** In a ping and in the last page of a repair: the sender has frozen its data under this mark (lib/cluster/repair/handoff.ts). */
   readonly mark?: string | undefined;
   /** In a ping: the marks of other nodes whose frozen data the sender holds durably. */
@@ -173,6 +182,10 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   cluster: { number: 32, write: writeCluster, read: readCluster },
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },
+  readsDotPages: { number: 52, write: (writer, reads) => writer.uint8(reads ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  isContextPartial: { number: 53, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  dotsRequest: { number: 54, write: writeDotsRequest, read: readDotsRequest },
+  dotsPage: { number: 55, write: writeDotsPage, read: readDotsPage },
   mark: { number: 48, write: (writer, mark) => writer.fixedChars(mark), read: (reader) => reader.fixedChars(8) },
   unfit: { number: 50, write: (writer, why) => writer.uint8(UNFIT.indexOf(why)), read: (reader) => UNFIT[reader.uint8()] ?? UNFIT[0] },
   lost: {

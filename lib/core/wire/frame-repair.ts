@@ -4,7 +4,8 @@
  */
 import type { ByteReader, ByteWriter } from "../data/codec.ts";
 import { malformed, readContext, writeContext } from "../data/codec.ts";
-import { readScattered, readSummary, writeScattered, writeSummary } from "./frame-parts.ts";
+import { readSummary, writeSummary } from "./frame-parts.ts";
+import { readScattered, writeScattered } from "./scattered.ts";
 import { summaryOf, type RepairAnswer, type RepairRequest, type SketchFound, type WireEntry } from "./message-types.ts";
 import { Context } from "../data/context.ts";
 import { RELATIVE_EXCEPTIONS_MAX, type RelativeContext } from "../data/relative-context.ts";

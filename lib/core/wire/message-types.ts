@@ -67,7 +67,7 @@ export interface PushAck extends WithExtras {
 export interface RepairRequest extends WithExtras {
   readonly kind: "repair-request";
   readonly exchange: number;
-  /** A subset of the writes that the initiator has seen, or has received in this repair. */
+  /** The writes whose entries the initiator does not want. It may claim some that it has not seen (lib/cluster/repair/windows.ts). */
   readonly seen: Context;
   /** The approximate limit on entry bytes in the response. 0 requests only the comparison. */
   readonly bytesMax: number;
@@ -77,7 +77,7 @@ export interface RepairRequest extends WithExtras {
   readonly cells: number;
   /** Requests only the entries of these writes. */
   readonly wanted?: Context | undefined;
-  /** A sketch of the initiator's data. Requests the entries that differ from it. */
+  /** A sketch of the initiator's data. Requests the entries that differ from it. Only 0.8.0 and older send it. */
   readonly sketch?: Uint8Array | undefined;
   /** The exchange that this request continues, if any. Its page may already be in transit (pages.ts). Used by the transport; not sent. */
   readonly continuesFrom?: number | undefined;

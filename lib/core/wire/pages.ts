@@ -34,16 +34,12 @@ const LAST_ENTRIES = 8;
 /** Whether more pages may be streamed after this response. */
 export function canStream({ wanted, sketch, bytesMax, seen }: RepairRequest, answer: RepairAnswer): boolean {
   const asksForPages = wanted === undefined && sketch === undefined && bytesMax > 0;
-  return asksForPages && isPage(answer) && rangesOf(seen) + rangesOf(answer.context.gained) <= RANGES_MAX;
+  return asksForPages && isPage(answer) && seen.rangeCount + answer.context.gained.rangeCount <= RANGES_MAX;
 }
 
 /** Whether the response contains nothing new except its entries. */
 function isPage({ more, entries, found }: RepairAnswer): boolean {
   return more && entries.length > 0 && found === undefined;
-}
-
-function rangesOf({ incarnationCount, exceptionCount }: Context): number {
-  return incarnationCount + exceptionCount;
 }
 
 /** The dots of each trailing entry. Both sides count them as covered. */

@@ -58,7 +58,7 @@ export function seenIn(context: Context): Record<string, string> {
   let known = context.incarnationCount;
   for (const incarnation of context.incarnations()) {
     if (known-- > WRITERS_MAX) continue;
-    const ranges = context.rangesOf(incarnation);
+    const ranges = context.rangesWithin(incarnation, 1, Infinity, RANGES_MAX + 1);
     const parts: string[] = [];
     for (let i = 0; i < ranges.length && parts.length < RANGES_MAX; i += 2)
       parts.push(ranges[i] === ranges[i + 1] ? String(ranges[i]) : `${ranges[i]}-${ranges[i + 1]}`);

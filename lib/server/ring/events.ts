@@ -42,7 +42,7 @@ function copiesIn(stores: PartitionStores): object[] {
     const root = store.durable.root.clone();
     root.subtract(duplicates.root);
     const state = stores.stateOf(partition) === "ready" && !stores.isServing(partition) ? "filling" : stores.stateOf(partition);
-    const writes = (store.incarnation && store.context.rangesOf(store.incarnation).at(-1)) ?? 0;
+    const writes = (store.incarnation && store.context.highest(store.incarnation)) || 0;
     return { partition, state, hash: Buffer.from(root.toHash(), "latin1").toString("hex", 0, HASH_BYTES), keys, writes };
   });
 }

@@ -12,6 +12,7 @@ import { generateFaults } from "./faults.ts";
 import { generateLeaves, hasLeaves } from "./leaves.ts";
 import { generateFailures } from "./primary.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
+import { isUsedSeed, withUsedStore } from "./used-store.ts";
 import { generateVotersPlan } from "./voters.ts";
 import { withPlannedZones } from "./zones.ts";
 import { Prng } from "../prng.ts";
@@ -30,6 +31,11 @@ export interface PlanLimits {
 }
 
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
+  const plan = generateYoungPlan(seed, limits);
+  return isUsedSeed(seed) && limits.operations === undefined ? withUsedStore(plan) : plan;
+}
+
+function generateYoungPlan(seed: number, limits: PlanLimits): Plan {
   if (limits.ring === "zones") return withPlannedZones(generateRingPlan(seed, limits));
   if (limits.ring === true) return generateRingPlan(seed, limits);
   if (limits.primary === true) return generatePrimaryPlan(seed, limits);
@@ -56,7 +62,7 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
 /** Odd seeds test the promise for single failures. Even seeds add failures to the faults of an ordinary plan. */
 function generatePrimaryPlan(seed: number, limits: PlanLimits): Plan {
   const hasSingleFailures = limits.faults === undefined ? seed % 2 === 1 : limits.faults.length === 0;
-  const plan = generatePlan(seed, { ...limits, primary: false, faults: hasSingleFailures ? [] : limits.faults });
+  const plan = generateYoungPlan(seed, { ...limits, primary: false, faults: hasSingleFailures ? [] : limits.faults });
   const failures = generateFailures(new Prng(`primary ${seed}`), plan.endMs, FAILOVER_MS, hasSingleFailures);
   const faults = [...plan.faults, ...failures].sort((a, b) => a.atMs - b.atMs);
   // The busy clients delete hundreds of values, which would take minutes to repair in tiny pages or steps.

@@ -329,6 +329,7 @@ export class Disk {
     this.#left = new Context();
     this.#leftMs = this.#deps.nowMs();
     this.#beforeLastBatch = Array.from(batch, ({ key }) => ({ key, value: this.#rows.get(key) }));
+    const writers = new Set<StorageKey>();
     for (const { key, value } of batch) {
       if (this.damage.onWrite(key)) givenUp = true;
       if (value === undefined) {
@@ -337,9 +338,10 @@ export class Disk {
         if (!this.#rows.has(key)) this.#keys.splice(firstAtOrAfter(this.#keys, key), 0, key);
         this.#rows.set(key, value);
       }
-      if (isContext(key)) this.#readContext(key, value);
+      if (isContext(key)) writers.add(writerOf(key));
       hasMoved ||= key.startsWith(COPY_STATE);
     }
+    for (const writer of writers) this.#readContext(writer);
     if (this.#droppedMs.size > 0) this.damage.forget((key) => this.#droppedMs.has(this.#prefixOfKey(key)));
     if (hasMoved) this.#readStates(this.#deps.nowMs());
     this.damage.forgetKnown((dot) => this.knows(dot));
@@ -352,16 +354,18 @@ export class Disk {
     this.#keys = [...rows.keys()].sort();
     this.#contexts = new Map();
     this.damage.clear();
-    for (const [key, value] of rows) if (isContext(key)) this.#readContext(key, value);
+    for (const writer of new Set(this.#keys.filter(isContext).map(writerOf))) this.#readContext(writer);
     this.#readStates(-Infinity);
     this.damaged = true;
   }
 
-  #readContext(key: StorageKey, value: Uint8Array | undefined): void {
+  /** `key`: what all rows of one writer's context begin with. */
+  #readContext(key: StorageKey): void {
     const incarnation = key.slice(prefixBytesOf(key) + CONTEXT.length);
     this.#prefixes.set(incarnation, key.slice(0, prefixBytesOf(key)));
     const context = new Context();
-    if (value !== undefined) readRanges(new ByteReader(value), incarnation, context);
+    for (let at = firstAtOrAfter(this.#keys, key); this.#keys[at]?.startsWith(key) === true; at++)
+      context.adopt(incarnation, readRanges(new ByteReader(this.#rows.get(this.#keys[at]!)!), Infinity));
     this.#left.join((this.#contexts.get(incarnation) ?? context).minus(context));
     this.#contexts.set(incarnation, context);
   }
@@ -388,13 +392,19 @@ export class Disk {
   }
 }
 
-/** The records that must be identical on all nodes: entries and context. The metadata record is excluded because it holds a clock. */
+/** The records that must be identical on all nodes: entries and context. The metadata holds a clock, and chunks may be divided anywhere. */
 export function sharedRows(disk: Disk, prefix = ""): Map<StorageKey, Uint8Array> {
-  return new Map([...disk.rows()].filter(([key]) => key.startsWith(prefix + ENTRY) || key.startsWith(prefix + CONTEXT)));
+  return new Map(
+    [...disk.rows()].filter(([key]) => key.startsWith(prefix + ENTRY) || (key.startsWith(prefix + CONTEXT) && key === writerOf(key))),
+  );
 }
 
 function isContext(key: StorageKey): boolean {
   return key.startsWith(CONTEXT, prefixBytesOf(key));
+}
+
+function writerOf(contextKey: StorageKey): StorageKey {
+  return contextKey.slice(0, prefixBytesOf(contextKey) + CONTEXT.length + 8);
 }
 
 const COPY_STATE = copyAt(0).slice(0, -1);

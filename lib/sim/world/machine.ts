@@ -390,6 +390,7 @@ export class Machine implements Receiver {
     if (this.#world.events.nowMs < this.#pausedUntilMs || this.#running === undefined) return;
     const { node, clock } = this.#running;
     this.#running.view.recordMetPeers();
+    if (this.#world.plan.settings.rotatesEachTick === true) for (const store of this.stores) store.rotateIncarnation();
     node.tick();
     this.#running?.readiness?.onTick();
     this.clock.keep(clock.time);

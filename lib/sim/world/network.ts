@@ -212,6 +212,7 @@ export class Network {
     if (!decoded.ok) return this.#world.fail("frame-unreadable", `${from} → ${to}: ${decoded.problem}`);
     const { message } = decoded;
     this.#world.log(() => `${from} → ${to} ${describe(message)}`);
+    if (message.extras?.dotsRequest?.withLive === false) this.#world.coverage.count("context-paged");
     if (arrive !== undefined) return arrive(message);
     const delivered = this.#receivers.get(to)?.deliver(from, message, (reply) => this.#transmit(to, from, reply, false));
     if (delivered === true || !isRequest || this.#cutOf(to, from) !== undefined) return;
@@ -228,7 +229,7 @@ export class Network {
     const disk = this.#receivers.get(from)!.disk;
     const isBare = message.kind === "read-answer";
     const context = isBare ? undefined : message.kind === "push" ? message.context : message.context.gained;
-    if (context !== undefined && !disk.knewAllUntilNow(context))
+    if ([context, message.extras?.dotsPage?.seen].some((sent) => sent !== undefined && !disk.knewAllUntilNow(sent)))
       this.#world.fail("sent-before-durable", `${from} sends a context that it does not hold durably`);
     for (const { key, record, gone } of isBare ? [message.entry] : message.entries) {
       const siblings = record.length === 0 ? [] : decodeSiblings(record);

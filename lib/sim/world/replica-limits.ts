@@ -14,8 +14,10 @@ export function replicaLimits({
   dropShareMax,
   entryBytes,
   firstCells,
+  windowGapsMax = REPLICA_DEFAULTS.windowGapsMax,
+  pingRangesMax = REPLICA_DEFAULTS.pingRangesMax,
 }: Settings) {
   const planned = { answerBytesMax, answerStepMax, pushKeysMax, dropsAllowed, dropShareMax, entryBytes, firstCells };
   const entries = { stepEntriesMax: STEP_ENTRIES, firstStepEntries: 1, sweepMax: STEP_ENTRIES };
-  return { ...REPLICA_DEFAULTS, ...entries, stepRangesMax: STEP_RANGES, ...planned };
+  return { ...REPLICA_DEFAULTS, ...entries, stepRangesMax: STEP_RANGES, ...planned, windowGapsMax, pingRangesMax };
 }

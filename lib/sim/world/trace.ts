@@ -51,12 +51,24 @@ function onRepairEnded(world: World, name: string, view: Observer, receipt: Repa
   if (receipt.result === "interrupted") coverage.count("repair-interrupted");
   // Simulated stores never lose data unnoticed, so their removal accounting must always justify their deletions.
   if (receipt.kept > 0) world.fail("deletions-held-back", `${name} keeps ${receipt.kept} values that ${receipt.peer} has deleted`);
+  if (receipt.result === "joined" && receipt.why.endsWith("lists its dots")) coverage.count("dots-joined");
+  if (isTooCostly(world, receipt))
+    world.fail("repair-too-costly", `${name} fetched ${receipt.entriesIn} entries for ${receipt.differences} differences: ${receipt.why}`);
   if (receipt.requests > 2) coverage.count("repair-many-pages");
   if (receipt.dropped > 0) coverage.count("dropped", receipt.dropped);
 }
 
+/** A store with up to this many values may be smaller than a sketch. */
+const SMALL_STORE_ENTRIES = 20;
+
+/** Only a full repair fetches entries that the node has. A wrong sketch may force one. A ring reports the sum of several repairs. */
+function isTooCostly({ plan }: World, { kind, result, entriesIn, differences }: RepairReceipt): boolean {
+  if (kind !== "full" || result !== "joined" || plan.ring !== undefined || plan.faults.some((fault) => fault.kind === "stale-sketch"))
+    return false;
+  return entriesIn > 1.2 * differences + SMALL_STORE_ENTRIES;
+}
+
 const REASONS = [
-  ["this node's context takes", "sketch-of-ours"],
   ["the peer has forgotten", "sketch-unasked"],
   ["two sketches in a row", "sketch-failed"],
 ] as const;

@@ -24,6 +24,7 @@ import { isStreamKey } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { kindOfKey, prefixBytesOf } from "../../core/partitions/partition-rows.ts";
 import type { StorageChange } from "../../core/ports.ts";
+import { hasChunkRow } from "../chunk-rows.ts";
 import { hasNewKindRow } from "../new-kinds.ts";
 import { STORAGE_KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../lmdb/record.ts";
 
@@ -49,6 +50,7 @@ const NOTICES = [
     why: "it holds consumer groups or binary keys, which need a newer Concord: restore it with the version that made it",
     isDue: hasNewKindRow,
   },
+  { needs: 13, why: "its node had many gaps in the writes that it had seen, which needs Concord 0.9.0 or newer", isDue: hasChunkRow },
 ] as const;
 
 type Rows = readonly StorageChange[];

@@ -22,6 +22,7 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { decodeMeta } from "../../core/rows/store-records.ts";
 import { hasRows, rowsIn, valueAt, type Row } from "../../core/rows/walk.ts";
 import { storageError } from "../failure.ts";
+import { holdsChunkRows } from "../chunk-rows.ts";
 import { featuresOf, MARKER_FILE, readMarker, setFeatures } from "../folder.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbFile, openLmdbStorage } from "../lmdb/lmdb.ts";
@@ -80,6 +81,7 @@ export async function rescueFolder(options: RescueOptions): Promise<Rescued> {
     try {
       if (!(await replayWal(from, storage))) rescued.warnings.add(UNLOGGED);
       for (const store of storesIn(storage)) await reviewStore(store, isWhole, rescued, options.stopping);
+      await setFeatures(unfinished, { hasChunkRows: holdsChunkRows(storage) });
     } finally {
       await storage.close();
     }

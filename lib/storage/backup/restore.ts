@@ -14,6 +14,7 @@ import { partitionOfRow } from "../../core/partitions/partition-rows.ts";
 import type { Storage, StorageChange } from "../../core/ports.ts";
 import { PARTITIONED_BACKUP, piecesIn, PieceWriter, type About, type Piece } from "./backup-format.ts";
 import { MARKER_FILE, RESTORED_AGREED_FILE, setFeatures } from "../folder.ts";
+import { hasChunkRow } from "../chunk-rows.ts";
 import { hasNewKindRow } from "../new-kinds.ts";
 import { diskSpace } from "../disk-space.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
@@ -64,7 +65,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   await checkEmpty(folder);
   // A pipe can be read only once, so its size is not known in advance.
   const isPipe = input !== undefined || (await stat(file).catch(() => undefined))?.isFile() === false;
-  const loaded: Loaded = { about: undefined, rows: 0, hasNewKinds: false, agreed: undefined };
+  const loaded: Loaded = { about: undefined, rows: 0, hasNewKinds: false, hasChunkRows: false, agreed: undefined };
   await createFolder(folder, isPipe ? 0 : await bytesIn(piecesOf(options)), async (unfinished) => {
     const agreedFile = join(unfinished, RESTORED_AGREED_FILE);
     const pieces = async function* (): AsyncGenerator<Piece, void, void> {
@@ -76,7 +77,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
     };
     const storage = await openLmdbStorage({ folder: unfinished, isLoading: true });
     await writeRows(pieces(), storage).finally(() => storage.close());
-    if (loaded.hasNewKinds) await setFeatures(unfinished, { hasNewKinds: true });
+    await setFeatures(unfinished, { hasNewKinds: loaded.hasNewKinds, hasChunkRows: loaded.hasChunkRows });
     if (loaded.agreed === undefined) return [];
     await append(agreedFile, loaded.agreed.end());
     await syncFile(agreedFile);
@@ -90,6 +91,7 @@ interface Loaded {
   about: About | undefined;
   rows: number;
   hasNewKinds: boolean;
+  hasChunkRows: boolean;
   /** Encodes the file of the agreed keys, once there are some. */
   agreed: PieceWriter | undefined;
 }
@@ -98,6 +100,7 @@ async function note({ about, rows, agreed }: Piece, loaded: Loaded, agreedFile: 
   loaded.about ??= about;
   loaded.rows += rows.length;
   loaded.hasNewKinds ||= hasNewKindRow(rows);
+  loaded.hasChunkRows ||= hasChunkRow(rows);
   if (agreed === undefined) return;
   if (loaded.agreed === undefined) {
     loaded.agreed = new PieceWriter();

@@ -8,7 +8,8 @@ import { META } from "../../core/data/layout.ts";
 import { partitionOfRow, prefixBytesOf } from "../../core/partitions/partition-rows.ts";
 import { PrefixedStorage } from "../../core/partitions/prefixed-storage.ts";
 import type { Storage, StorageKey } from "../../core/ports.ts";
-import { decodeMeta, loadContext } from "../../core/rows/store-records.ts";
+import { loadContext } from "../../core/rows/context-rows.ts";
+import { decodeMeta } from "../../core/rows/store-records.ts";
 import { findWalRecords, firstSalt, type WalRecord } from "./wal-record.ts";
 
 export function unappliedRecords(wal: Buffer, segmentBytes: number, storage: Storage): WalRecord[] {

@@ -57,6 +57,8 @@ export interface WalOptions extends CheckpointTarget {
   readonly limits?: WalLimits;
   /** Awaited before these batches are written. */
   readonly prepare?: (batches: readonly StorageBatch[]) => Promise<void> | undefined;
+  /** Awaited at the close, once all rows are checkpointed. A failure is ignored. */
+  readonly beforeClose?: () => Promise<void>;
   /** Asked after each write: an error if the next start would not find the files. */
   readonly whyGone?: () => ConcordError | undefined;
 }
@@ -97,7 +99,7 @@ const SMALL_ROW_BYTES = 1_024;
 
 /** Whether the entry keys are in random order, in which case about half are smaller than their predecessor. */
 function isScattered(batch: StorageBatch): boolean {
-  // One large row, such as a context with many gaps, makes a list of a batch.
+  // One large row makes a list of a batch.
   if (!(batch instanceof RowPack)) return packedBytes(batch) < SMALL_ROW_BYTES * batch.length && isScattered(RowPack.of(batch));
   let entries = 0;
   let smaller = 0;
@@ -412,6 +414,7 @@ class LoggedStorage implements WalStorage {
     // If the checkpoint fails, the next opening replays the WAL.
     await this.#checkpointAll()
       .then(() => this.#medium.shorten?.())
+      .then(() => this.#target.beforeClose?.())
       .catch(() => undefined);
     try {
       await this.#medium.close();

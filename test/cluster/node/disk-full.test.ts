@@ -1,5 +1,6 @@
 /** A full disk: the node rejects new values, accepts deletions, and keeps running. */
 import test from "ava";
+import { createFilling } from "../../../lib/cluster/maintenance/filling.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
@@ -74,4 +75,32 @@ test("a peer's deletions are always accepted, and its values once there is free 
   storage.freeBytes = 1_000_000;
   for (let i = 0; i < 100 && b.kv.get("new") === undefined; i++) await tick();
   t.truthy(b.kv.get("new"), "a repair brings it");
+});
+
+test("a first copy that has refused entries is not ready until it has them", async (t) => {
+  const [clock, network, storage] = [createClock(), createMemoryNetwork(), createSmallDisk(500)];
+  const options = { peers: ["a", "b"], clock, network, pingEveryMs: 1_000 };
+  const a = await createDrivenNode("a", options);
+  await a.kv.write([
+    { key: "large", value: VALUE },
+    { key: "small", value: Buffer.from("1") },
+  ]);
+  const b = await createDrivenNode("b", { ...options, storage });
+  const filling = createFilling(b.node.replica, undefined, undefined)!;
+  const receiptAfterTicks = async (ticks: number) => {
+    for (let tick = 0; tick < ticks; tick++) {
+      clock.advance(1_000);
+      for (const { node } of [a, b]) node.tick();
+      for (let i = 0; i < 20; i++) await flushMicrotasks();
+    }
+    const events = b.events.splice(0);
+    filling.onTick();
+    for (const event of events) filling.onEvent(event);
+    return events.flatMap((event) => (event.kind === "repair-ended" ? event.receipt : [])).at(-1);
+  };
+  t.like(await receiptAfterTicks(3), { result: "differs", refused: 1 });
+  t.regex(filling.notReady() ?? "ready", /still copying/);
+  storage.freeBytes = 1_000_000;
+  t.like(await receiptAfterTicks(20), { result: "joined", refused: 0 });
+  t.is(filling.notReady(), undefined);
 });

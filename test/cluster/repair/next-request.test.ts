@@ -54,7 +54,9 @@ test("the fourth consecutive page without progress is a fault, and progress rese
 test("after a sketch, a page counts as progress only if it covers some of the missing dots", async (t) => {
   const asking = await createPlanner();
   const theirs = run("bbbbbbbb", 1, 10_000);
-  asking.fetch(theirs, theirs);
+  asking.end(pageOf(new Context()), theirs);
+  asking.toSketch();
+  asking.onDiffers(1, 100, theirs);
   for (let i = 1; i <= 10; i++) asking.cover(pageOf(run("bbbbbbbb", 100 * i, 100 * i + 50)));
   for (let i = 0; i < 3; i++) asking.cover(pageOf(run("bbbbbbbb", 100, 150)));
   const error = t.throws(() => asking.cover(pageOf(run("bbbbbbbb", 100, 150))), { any: true });

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
-import type { MergeOutcome } from "../../../lib/core/store/change.ts";
 import { Context } from "../../../lib/core/data/context.ts";
+import type { MergeOutcome } from "../../../lib/core/store/change.ts";
 import type { RepairAnswer } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
@@ -80,20 +80,6 @@ test("a slice is also limited by bytes", async (t) => {
   pull.onAnswer(exchanged(pull.request(1), b), NOW, merged);
   t.is(merged.length, 3);
   t.true(pull.isBusy);
-});
-
-test("slices grow with the gaps in the context, and shrink only if their dots come before those gaps", async (t) => {
-  const firstSlice = async (gapsFrom: number, ofWriter: boolean): Promise<number> => {
-    const [a, b] = await createPair(1_500);
-    const gaps = new Context();
-    for (let n = 0; n <= 65_536; n++) gaps.add({ incarnation: ofWriter ? b.incarnation! : "zzzzzzzz", counter: gapsFrom + 2 * n });
-    a.joinContext(gaps);
-    const [pull, merged] = [new Pull(a, "full", PULL_OPTIONS, true), [] as MergeOutcome[]];
-    pull.onAnswer(exchanged({ ...pull.request(1), bytesMax: 1e6 }, b), NOW, merged);
-    return merged.length;
-  };
-  t.is(await firstSlice(1, false), 4 * SLICE_ENTRIES_MAX);
-  t.is(await firstSlice(2_000, true), 16);
 });
 
 /** Anything that may happen between two steps of a pull. */

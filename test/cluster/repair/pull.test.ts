@@ -7,16 +7,13 @@ import type { MergeOutcome } from "../../../lib/core/store/change.ts";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { contentHash, DEFAULT_DIGEST_KEY } from "../../../lib/core/data/digest.ts";
-import { summaryOf, type RepairAnswer, type RepairRequest } from "../../../lib/core/wire/message.ts";
+import { summaryOf, type RepairAnswer } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { atOnce } from "../../../lib/core/steps.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
-import { sketchAnswerSteps } from "../../../lib/cluster/repair/sketch-answer.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf, textsOf, type TestStoreOptions } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd, SMALL_PAGES } from "../../support/world.ts";
-import { answerRequest } from "../../support/repair-answer.ts";
 
 const NOW = START_MS;
 const FORGETFUL = { recentDeletionsMax: 0 };
@@ -314,28 +311,4 @@ test("a repair waits for the peer's sketch only if it may, and otherwise falls b
     const pull = Object.assign(new Pull(follower, "delta", PULL_OPTIONS, false, new Sketches(follower)), { waitsForSketch });
     t.deepEqual([run(pull, primary), pull.counts.entriesIn], waitsForSketch ? ["behind", 0] : ["joined", 2_000]);
   }
-});
-
-test("a follower does not wait for a sketch that it has not requested", async (t) => {
-  const [primary, follower] = await createPair();
-  fill(primary, "k", 200);
-  // So many writers that the follower sends its sketch in place of its context.
-  for (let n = 0; n < 40; n++) {
-    const { store } = await openTestStore(`writer${n}`);
-    fill(store, `w${n}:`, 1);
-    pullToEnd(primary, store);
-  }
-  pullToEnd(follower, primary);
-  // The follower assumes that the primary, which lacks its deletion, still holds the value.
-  for (const store of [primary, follower]) store.remove("k1", undefined, NOW);
-  const [options, sketches] = [{ ...SMALL_PAGES, firstCells: 16, answerStepMax: 32 }, new Sketches(primary)];
-  const pull = Object.assign(new Pull(follower, "delta", options, false, new Sketches(follower)), { waitsForSketch: true });
-  t.truthy(pull.request(1).sketch);
-  const answer = (request: RepairRequest): RepairAnswer =>
-    request.sketch === undefined
-      ? answerRequest(primary, request, sketches, options)
-      : atOnce(sketchAnswerSteps(primary, sketches, request, request.sketch, options));
-  let result: PullResult | undefined;
-  while (result === undefined) result = pull.isBusy ? pull.advance([]) : pull.onAnswer(answer(pull.request(1)), NOW, []);
-  t.deepEqual([result, pull.counts.kind], ["joined", "sketch"]);
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
+import { Context } from "../../../lib/core/data/context.ts";
 import { INDEX, indexAt, META } from "../../../lib/core/data/layout.ts";
 import type { RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
@@ -46,26 +47,17 @@ interface RunOptions {
   readonly options?: PullOptions;
   readonly canWait?: boolean;
   readonly hint?: PeerHint;
-  /** Runs before each response, and between the steps of responding to a sketch (with -1). */
+  /** Runs before each step. */
   readonly meanwhile?: (step: number) => void;
-  /** Rows per step when responding to a sketch. */
-  readonly stepMax?: number;
   readonly change?: (answer: RepairAnswer) => RepairAnswer;
 }
 
-function repair(
-  by: Store,
-  from: Store,
-  { options = PULL_OPTIONS, canWait = false, hint, meanwhile, change, stepMax = 100 }: RunOptions = {},
-): Run {
+function repair(by: Store, from: Store, { options = PULL_OPTIONS, canWait = false, hint, meanwhile, change }: RunOptions = {}): Run {
   const sketches = new Sketches(by);
   const theirs = new Sketches(from);
   const pull = new Pull(by, "delta", options, canWait, sketches, { count: from.count, ...hint });
   const answer = (request: RepairRequest): RepairAnswer => {
-    const response =
-      request.sketch === undefined
-        ? answerRequest(from, request, theirs, { ...options, answerStepMax: 100 })
-        : atOnce(sketchAnswerSteps(from, theirs, request, request.sketch, { ...options, answerStepMax: stepMax }), () => meanwhile?.(-1));
+    const response = answerRequest(from, request, theirs, { ...options, answerStepMax: 100 });
     return read<RepairAnswer>(encodeFrame(change?.(response) ?? response));
   };
   for (let step = 0; ; step++) {
@@ -204,7 +196,7 @@ test("with equal contexts and different digests, the first request asks for a sk
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-// A context that is larger than a sketch.
+// A context with gaps.
 
 /** A store whose keys were overwritten many times, and a copy of it that has lost its context. */
 async function createRebuilt(keys: number): Promise<[rebuilt: Store, kept: Store]> {
@@ -215,61 +207,61 @@ async function createRebuilt(keys: number): Promise<[rebuilt: Store, kept: Store
   return [await rebuilt(a), b.store];
 }
 
-for (const { changed, requests, bytes } of [
-  { changed: 1, requests: 1, bytes: 1500 },
-  { changed: 24, requests: 1, bytes: 1500 },
-  { changed: 500, requests: 2, bytes: 18_000 },
-]) {
-  test(`a rebuilt context and ${changed} keys that were written again: ${requests} requests and under ${bytes} bytes`, async (t) => {
+for (const changed of [1, 500])
+  test(`a rebuilt context and ${changed} keys that were written again: one request, and 2 bytes per gap`, async (t) => {
     const [a, b] = await createRebuilt(3000);
-    t.true(a.context.exceptionCount > 500);
+    const gaps = a.context.exceptionCount;
+    t.true(gaps > 500);
     for (let n = 0; n < changed; n++) b.put(`k${5 * n}`, json('"changed"'), NOW);
     const { result, counts, overhead } = repair(a, b);
-    t.is(result, "joined");
-    t.like(counts, { kind: "sketch", differences: 2 * changed, requests, entriesIn: changed });
-    t.true(overhead <= bytes, `${overhead} bytes`);
+    t.like({ result, ...counts }, { result: "joined", kind: "delta", differences: 2 * changed, requests: 1, entriesIn: changed });
+    t.true(overhead <= 2 * gaps + 1500, `${overhead} bytes`);
     t.deepEqual(stateOf(a), stateOf(b));
   });
+
+test("a rebuilt context that has lost thousands of deletions gets no value that it has", async (t) => {
+  const [a, b] = [await openTestStore("a"), await openTestStore("b", { recentDeletionsMax: 0 })];
+  fill(b.store, "k", 9000);
+  for (let n = 0; n < 9000; n += 3) b.store.put(`k${(7 * n) % 9000}`, json('"again"'), NOW);
+  for (let n = 3500; n < 9000; n++) b.store.remove(`k${n}`, undefined, NOW);
+  pullToEnd(a.store, b.store);
+  const lost = await rebuilt(a);
+  for (let n = 0; n < 2000; n++) b.store.put(`k${n}`, json('"changed"'), NOW);
+  const { result, counts, overhead } = repair(lost, b.store);
+  t.like({ result, ...counts }, { result: "joined", differences: 4000, entriesIn: 2000, requests: 1 });
+  t.true(overhead <= 5_000, `${overhead} bytes`);
+  t.deepEqual(stateOf(lost), stateOf(b.store));
+});
+
+/** The first request of a rebuilt node of version 0.8.0, and its answer. */
+function askWithSketch(by: Store, from: Store, bytesMax: number, answerStepMax: number, between?: () => void): RepairAnswer {
+  const sketch = new Sketches(by).take(2_000).encode();
+  const request: RepairRequest = {
+    kind: "repair-request",
+    exchange: 1,
+    seen: by.context.lowerBound(0),
+    bytesMax,
+    count: by.count,
+    cells: 0,
+  };
+  const steps = sketchAnswerSteps(from, new Sketches(from), request, sketch, { ...PULL_OPTIONS, answerStepMax });
+  return read<RepairAnswer>(encodeFrame(atOnce(steps, between)));
 }
 
-for (const { changed, requests, bytes } of [
-  { changed: 500, requests: 2, bytes: 18_000 },
-  { changed: 2000, requests: 3, bytes: 170_000 },
-]) {
-  test(`a rebuilt context that has lost thousands of deletions, and ${changed} keys that were written again: ${requests} requests`, async (t) => {
-    const [a, b] = [await openTestStore("a"), await openTestStore("b")];
-    fill(b.store, "k", 9000);
-    for (let n = 0; n < 9000; n += 3) b.store.put(`k${(7 * n) % 9000}`, json('"again"'), NOW);
-    for (let n = 3500; n < 9000; n++) b.store.remove(`k${n}`, undefined, NOW);
-    pullToEnd(a.store, b.store);
-    const lost = await rebuilt(a);
-    for (let n = 0; n < changed; n++) b.store.put(`k${n}`, json('"changed"'), NOW);
-    const { result, counts, overhead } = repair(lost, b.store, { options: { ...PULL_OPTIONS, answerBytesMax: 256 * 1024 } });
-    t.like({ result, ...counts }, { result: "joined", kind: "sketch", differences: 2 * changed, entriesIn: changed });
-    t.true(counts.requests <= requests + Math.floor(changed / 1024), `${counts.requests} requests`);
-    t.true(overhead <= bytes, `${overhead} bytes`);
-    t.deepEqual(stateOf(lost), stateOf(b.store));
-  });
-}
-
-test("with a rebuilt context, differences that exceed one response are fetched page by page", async (t) => {
-  const [a, b] = await createRebuilt(18_000);
-  fill(b, "new", 1150);
-  for (let n = 0; n < 20; n++) b.remove(`k${n}`, undefined, NOW);
-  a.put("k999", json('"mine"'), NOW);
-  const { result, counts, overhead } = repair(a, b, { options: { ...PULL_OPTIONS, answerBytesMax: 4000 } });
-  t.is(result, "joined");
-  t.like(counts, { kind: "sketch", dropped: 20, entriesIn: 1151 });
-  t.true(counts.requests > 10);
-  t.true(overhead < 25_000, `${overhead} bytes`);
-  t.deepEqual(textsOf(a, "k999"), ['"mine"']);
-  repair(b, a);
-  t.deepEqual(stateOf(a), stateOf(b));
+test("an older node's sketch is answered with what to drop, a page of entries, and the dots that did not fit", async (t) => {
+  const [a, b] = await createRebuilt(3_000);
+  const deleted = Array.from({ length: 20 }, (_, n) => b.remove(`k${n}`, undefined, NOW)!.before[0]!.dot);
+  fill(b, "new", 500);
+  a.put("mine", json("1"), NOW);
+  const { found, entries, more } = askWithSketch(a, b, 4_000, 100);
+  t.true(more && entries.length > 0 && entries.every(({ key }) => key.startsWith("new")));
+  t.is(entries.length + found!.missing.dotCount(), 500);
+  t.true(found!.drops.equals(Context.of(deleted)));
 });
 
 // Failures.
 
-test("the repair falls back to full when a sketch would cost more", async (t) => {
+test("the repair falls back to full when the smallest sketch would cost more", async (t) => {
   const [a, b] = await createPair(300);
   for (let n = 0; n < 200; n++) b.remove(`k${n}`, undefined, NOW);
   const { result, counts } = repair(a, b, { options: { ...PULL_OPTIONS, entryBytes: 8 } });
@@ -335,37 +327,19 @@ test("with writes on both sides between any two steps, only those writes differ 
   }
 });
 
-test("writes between the steps of a sketch response cause no missed or wrongly dropped values", async (t) => {
+test("the answer to an older node's sketch describes its first step, and announces more after later writes", async (t) => {
   for (const stepMax of [1, 3, 10]) {
     const [a, b] = await createRebuilt(3000);
     for (let n = 0; n < 10; n++) b.remove(`k${n}`, undefined, NOW);
-    for (let n = 20; n < 30; n++) b.put(`k${n}`, json('"new"'), NOW);
-    const mine = new Set<string>();
     let steps = 0;
-    const meanwhile = (step: number): void => {
-      if (step !== -1 || steps++ > 60) return;
-      // Writes and deletes, on either side, keys held by one side, by both and by neither.
-      b.put(`k${30 + (steps % 20)}`, json(`"b${steps}"`), NOW);
-      b.remove(`k${40 + (steps % 20)}`, undefined, NOW);
-      b.remove(`k${100 + steps}`, undefined, NOW);
-      b.put(`fresh${steps}`, json("1"), NOW);
-      b.remove(`fresh${steps - 2}`, undefined, NOW);
-      a.put(`k${500 + steps}`, json(`"a${steps}"`), NOW);
-      // A push that arrives before or after the key is read.
-      for (const key of [`k${20 + (steps % 10)}`, `k${29 - (steps % 10)}`]) {
-        mine.add(key);
-        a.put(key, json(`"mine${key}"`), NOW);
-        b.merge(a.wireEntry(key, []), a.context.lowerBound(0).clone(), NOW);
-      }
-    };
-    const { result, counts } = repair(a, b, { meanwhile, stepMax });
-    t.deepEqual([result, counts.kind], ["joined", "sketch"]);
-    t.true(steps > 1 && counts.requests > 1, "concurrent changes are requested afterwards");
-    t.true(a.context.covers(b.context));
-    repair(b, a);
-    repair(a, b);
-    t.deepEqual(stateOf(a), stateOf(b));
-    for (const key of mine) t.true(textsOf(a, key).includes(`"mine${key}"`), key);
+    const summaries = [b.summary()];
+    const { more, found, summary } = askWithSketch(a, b, 1e6, stepMax, () => {
+      b.remove(`k${100 + steps++}`, undefined, NOW);
+      summaries.push(b.summary());
+    });
+    const deletedBefore = summaries.findIndex(({ dotRoot }) => dotRoot === summary!.dotRoot);
+    t.true(more && deletedBefore < steps);
+    t.is(found!.drops.dotCount(), 10 + deletedBefore);
   }
 });
 

@@ -20,15 +20,15 @@ function holding(count: number, every = Infinity): StoreState {
 test("an ordinary outage uses a delta repair without a sketch, whatever the counts", (t) => {
   const mine = holding(1_000_000);
   for (const count of [undefined, 0, 999_000, 1_000_000, 5_000_000]) {
-    const { kind, ownCells, theirCells } = initialStrategy(mine, { count }, OPTIONS);
-    t.deepEqual([kind, ownCells, theirCells], ["delta", 0, 0]);
+    const { kind, theirCells } = initialStrategy(mine, { count }, OPTIONS);
+    t.deepEqual([kind, theirCells], ["delta", 0]);
   }
 });
 
 test("if the contexts explain nothing, the first request asks for a sketch sized by the counts", (t) => {
   const mine = holding(100_000);
   for (const hint of [{ sameContext: true }, { doubted: true }]) {
-    t.like(initialStrategy(mine, { ...hint, count: 100_010 }, OPTIONS), { kind: "delta", ownCells: 0, theirCells: 96 });
+    t.like(initialStrategy(mine, { ...hint, count: 100_010 }, OPTIONS), { kind: "delta", theirCells: 96 });
     t.is(initialStrategy(mine, { ...hint, count: 101_000 }, OPTIONS).theirCells, cellsFor(1000));
     t.is(initialStrategy(mine, { ...hint, count: 100_010 }, undefined).theirCells, 0, "not without a local sketch");
   }
@@ -39,15 +39,8 @@ test("if the contexts explain nothing, the first request asks for a sketch sized
   );
 });
 
-test("our sketch is sent if it is smaller than our context", (t) => {
-  t.like(initialStrategy(holding(3000, 3), { count: 3000 }, OPTIONS), { kind: "sketch", ownCells: 96, theirCells: 0 });
-  t.like(initialStrategy(holding(300, 3), { count: 300 }, OPTIONS), { kind: "delta", ownCells: 0 });
-  t.is(initialStrategy(holding(30_000, 3), { count: 31_000 }, OPTIONS).ownCells, cellsFor(1000));
-  t.like(
-    initialStrategy(holding(3000, 3), { count: 9000 }, OPTIONS),
-    { kind: "delta" },
-    "not if the sketch would be larger than the context",
-  );
+test("a delta comes first, whatever the number of gaps", (t) => {
+  for (const count of [300, 3000, 30_000]) t.like(initialStrategy(holding(count, 3), { count }, OPTIONS), { kind: "delta", theirCells: 0 });
 });
 
 test("an empty node requests everything", (t) => {

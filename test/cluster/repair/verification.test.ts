@@ -27,8 +27,9 @@ function verdictOf(verification: Verification): CheckResult {
   }
 }
 
-function verify(mine: Store, theirs: Store, named = new ReceivedDots(mine), full = false): CheckResult {
-  return verdictOf(new Verification(mine, theirs.context.clone(), theirs.summary(), named, full));
+function verify(mine: Store, theirs: Store, named = new ReceivedDots(mine), full = false) {
+  const verdict = verdictOf(new Verification(mine, theirs.context.clone(), theirs.summary(), named, full));
+  return verdict.verified ? { ...verdict, drops: [...verdict.drops.dots()] } : verdict;
 }
 
 /** Merges every key of theirs, as a full repair does. */

@@ -6,6 +6,7 @@ import { rebuildDerived } from "../../../lib/core/collections/rebuild.ts";
 import { CLEARING } from "../../../lib/core/collections/rows.ts";
 import { CollectionWriter, pendingState, type ChangedEntry } from "../../../lib/core/collections/writer.ts";
 import { CollectionView } from "../../../lib/core/collections/view.ts";
+import { Context } from "../../../lib/core/data/context.ts";
 import { HISTORY, POINT, UNDO } from "../../../lib/core/data/layout.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -146,3 +147,21 @@ test("a torn copy that an older version has changed is not undone", async (t) =>
   await follower.persist();
   t.deepEqual(membersIn((await openTestStore("b", { storage: follower.storage })).store), [1, 2, 3]);
 });
+
+for (const history of [undefined, "keep"] as const)
+  test(`beside very many gaps, a deletion stores only its members' dots, and hides them all (history: ${history})`, async (t) => {
+    const [side, { store: writer }] = [await openTestStore("a", { history }), await openTestStore("b")];
+    const { store } = side;
+    // The members' dots lie behind the gaps, where no lower bound of the context would reach.
+    const { incarnation } = writer.put("k", MEMBER, NOW).dot;
+    for (let n = 0; n < 140_000; n++) writer.remove("k", [{ incarnation: "unknown!", counter: n + 1 }], NOW);
+    store.joinContext(Context.of(numbers(1, 70_000).map((n) => ({ incarnation, counter: 2 * n }))));
+    const [early, late] = [add(writer, numbers(1, 6)), add(writer, [6])];
+    for (const { key } of early) store.merge(writer.wireEntry(key, []), writer.context, NOW);
+    hide(store);
+    t.true(store.collections.clearingOf("s")!.seen.rangeCount <= 2);
+    t.deepEqual(membersIn(store), []);
+    store.merge(writer.wireEntry(late[0]!.key, []), writer.context, NOW);
+    await finish(side);
+    t.deepEqual(membersIn(store), [6]);
+  });

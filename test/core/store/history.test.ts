@@ -240,3 +240,39 @@ test("a copy that returns to its point within a batch keeps no old values of tha
   t.not(store.history!.point, undefined);
   t.deepEqual(stateOf(store), whole);
 });
+
+/** The primary has been rebuilt, so its context has many gaps. Its follower is torn. */
+async function createTornPairWithGaps() {
+  const { primary, follower, write, push } = await createPair();
+  const gaps = Context.of(Array.from({ length: 20_000 }, (_, n) => ({ incarnation: "zzzzzzzz", counter: 2 * n + 1 })));
+  for (const store of [primary, follower.store]) store.joinContext(gaps);
+  push(write("k", "2"));
+  follower.store.history!.take(primary.history!.point!);
+  const whole = stateOf(follower.store);
+  push(write("k", "3"));
+  await follower.persist();
+  return { follower, whole, tear: () => push(write("l", "3")) };
+}
+
+test("the context of a point with many gaps is stored once, and leads back after a restart", async (t) => {
+  const { follower, whole, tear } = await createTornPairWithGaps();
+  tear();
+  t.deepEqual(
+    (await follower.persist()).filter((row) => row.startsWith(POINT)),
+    [POINT],
+  );
+  t.true(follower.storage.get(POINT)!.length < 200);
+  const again = await restart(follower);
+  undo(again.store);
+  t.deepEqual(stateOf(again.store), whole);
+  again.store.history!.forgetPoint();
+  await again.persist();
+  t.deepEqual([...rowsOf(again.storage, POINT)], []);
+});
+
+test("a copy that has lost a row of its point's context has no point", async (t) => {
+  const { follower } = await createTornPairWithGaps();
+  const [key] = [...rowsOf(follower.storage, POINT)].at(-2)!;
+  await follower.storage.write([{ key, value: undefined }]);
+  t.is((await restart(follower)).store.history!.point, undefined);
+});

@@ -12,7 +12,8 @@ import { holdsAsync } from "../../support/property.ts";
 import { json, openTestStore, type TestStore } from "../../support/stores.ts";
 import { openStore } from "../../../lib/core/store/store-open.ts";
 import { Store } from "../../../lib/core/store/store.ts";
-import { decodeMeta, loadContext } from "../../../lib/core/rows/store-records.ts";
+import { loadContext } from "../../../lib/core/rows/context-rows.ts";
+import { decodeMeta } from "../../../lib/core/rows/store-records.ts";
 
 const NOW = START_MS;
 /** Enough for three slices. */

@@ -78,9 +78,9 @@ export class Rewind implements Mirror {
     return outcome;
   }
 
-  plan(theirs: Context, onlyTheirs: readonly Dot[]): RewindSteps | undefined {
+  plan(theirs: Context, onlyTheirs: Context): RewindSteps | undefined {
     const discarded = this.#before.minus(theirs);
-    const replaced = Context.of(onlyTheirs.filter((dot) => this.#before.has(dot)));
+    const replaced = onlyTheirs.minus(onlyTheirs.minus(this.#before));
     for (const [incarnation, counters] of this.#removedSince) for (const counter of counters) replaced.remove({ incarnation, counter });
     return discarded.isEmpty && replaced.isEmpty ? undefined : this.#steps(discarded, replaced, theirs);
   }

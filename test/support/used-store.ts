@@ -1,0 +1,48 @@
+/** Writes a used store straight into a data folder, which is much quicker than through a node that restarts a thousand times. */
+import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
+import { META } from "../../lib/core/data/layout.ts";
+import { openStore } from "../../lib/core/store/store-open.ts";
+import { openDiskStorage } from "../../lib/storage/disk.ts";
+import { createRandom } from "./deterministic.ts";
+import { json } from "./stores.ts";
+
+export interface UsedStore {
+  readonly keys: number;
+  /** Default: `order:N`. */
+  readonly keyAt?: (index: number) => string;
+  /** Of the JSON text. */
+  readonly valueBytes?: number;
+  readonly incarnations?: number;
+}
+
+const BATCH_KEYS = 2_000;
+
+/** Each key is followed by an overwrite of `next-id`, so no two live dots are neighbours. The store ends with `keys + 1` keys. */
+export async function writeUsedStore(folder: string, used: UsedStore): Promise<void> {
+  const { keys, keyAt = (index) => `order:${index}`, valueBytes = 10, incarnations = 1_000 } = used;
+  const storage = await openDiskStorage({ folder });
+  const { store } = await openStore(storage, {
+    name: "used",
+    digestKey: DEFAULT_DIGEST_KEY,
+    random: createRandom(1),
+    recentDeletionsMax: 0,
+  });
+  const value = json(JSON.stringify("v".repeat(Math.max(0, valueBytes - 2))));
+  const nowMs = Date.now();
+  for (let index = 0; index < keys; index++) {
+    if (index % Math.ceil(keys / incarnations) === 0) store.rotateIncarnation();
+    store.put(keyAt(index), value, nowMs);
+    store.put("next-id", json(String(index)), nowMs);
+    if (index % BATCH_KEYS !== 0 && index < keys - 1) continue;
+    await storage.write(store.takeChanges());
+    store.markDurable();
+  }
+  await storage.close();
+}
+
+/** Makes the folder's next node rebuild the context from the entries. */
+export async function loseContext(folder: string): Promise<void> {
+  const storage = await openDiskStorage({ folder });
+  await storage.write([{ key: META, value: undefined }]);
+  await storage.close();
+}
