@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- wire [keys]`: the traffic between two real nodes during repairs, with a million keys by default.
+ * `npm run bench -- wire [keys]`: the traffic between two real nodes during repairs, with a used store of a million keys by default.
  *
  * Protocol bytes are frame bytes without the entries. HTTP headers are shown separately.
  */
@@ -10,14 +10,11 @@ import { Wire, type Counted } from "../support/wire.ts";
 
 const KEYS = 1_000_000;
 
-/** A tenth of the keys is written twice, so that a rebuilt context is large. */
-const AGAIN_SHARE = 0.1;
-
 export async function run(): Promise<void> {
   const keys = Number(process.argv[3] ?? KEYS);
   const scope = createScope();
   try {
-    const wire = await Wire.create(scope, keys, { again: Math.round(AGAIN_SHARE * keys) });
+    const wire = await Wire.create(scope, keys, { isUsed: true });
     await warm(wire);
     console.log(`${keys} keys on both nodes, ${(await wire.stays.client.status()).incarnations} incarnations; bytes of both directions\n`);
     console.log(columns(["case", "strategy", "requests", "protocol", "+ headers", "entries", "everything", "seconds"]));
@@ -39,7 +36,7 @@ export async function run(): Promise<void> {
       await print(`context lost, ${differences} differ`, lost);
     }
     let from = 0;
-    for (const deleted of [1, 48, 1_000, 10_000]) {
+    for (const deleted of [1, 48, 1_000, 10_000, 100_000]) {
       const first = from;
       from += 7 * deleted;
       const forgotten = wire.split(async () => {

@@ -3,13 +3,12 @@
  * and test/bench/wire.ts large ones.
  */
 import { cp, rm } from "node:fs/promises";
-import { META } from "../../lib/core/data/layout.ts";
 import type { RepairReceipt } from "../../lib/core/interface/output.ts";
-import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { allUp, createProcessCluster, putAll, sameHash, type ProcessCluster } from "./process-clusters.ts";
 import { NodeProcess } from "./processes.ts";
 import type { TcpProxy } from "./proxy.ts";
 import type { Teardown } from "./teardown.ts";
+import { loseContext, writeUsedStore } from "./used-store.ts";
 import { waitFor } from "./wait.ts";
 import { PINGS, recordInto, REPAIR, sumOf, type Sums, type WireMessage } from "./wire-tap.ts";
 
@@ -37,6 +36,8 @@ const CONCURRENT_DELETES = 32;
 export interface WireOptions {
   /** The number of keys that are written twice. */
   readonly again?: number;
+  /** The keys are those of a used store (used-store.ts). */
+  readonly isUsed?: boolean;
   /** The node implementation. Default: child processes. */
   readonly Node?: typeof NodeProcess;
 }
@@ -66,12 +67,13 @@ export class Wire {
   }
 
   /** Starts two nodes with the same `keys` keys. */
-  static async create(t: Teardown, keys: number, { again = 0, Node = NodeProcess }: WireOptions = {}): Promise<Wire> {
+  static async create(t: Teardown, keys: number, { again = 0, isUsed = false, Node = NodeProcess }: WireOptions = {}): Promise<Wire> {
     const messages: WireMessage[][] = [[], []];
     const [proxied, each] = [(at: number) => recordInto(messages[at]!), (at: number) => ({ name: at === 0 ? "stays" : "returns" })];
     const wire = new Wire(await createProcessCluster(t, { count: 2, Node, proxied, each, pingfreq: 10, timeout: 15 }), messages);
+    if (isUsed) await writeUsedStore(wire.stays.options.folder!, { keys, keyAt: (index) => `key-${index}`, valueBytes: 100 });
     await wire.stays.start();
-    await wire.write(0, keys);
+    if (!isUsed) await wire.write(0, keys);
     for (let n = 0; n < again; n += PAIRS_PER_REQUEST) {
       // Spread over the whole store, so that a context rebuilt from the entries has gaps everywhere.
       await wire.write(0, Math.min(PAIRS_PER_REQUEST, again - n), (i) => Math.floor(((n + i) * keys) / again));
@@ -194,9 +196,7 @@ export class Wire {
   }
 
   async #loseRecord(of: "returns" | "stays"): Promise<void> {
-    const storage = await openDiskStorage({ folder: this[of].options.folder! });
-    await storage.write([{ key: META, value: undefined }]);
-    await storage.close();
+    await loseContext(this[of].options.folder!);
   }
 
   /** Deletes the stopped node's data folder. */

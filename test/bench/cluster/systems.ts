@@ -1,6 +1,7 @@
 /** Starts the systems that the cluster benchmark compares: Concord, Valkey or Redis with replicas, and etcd. All have default settings. */
 import { spawn, spawnSync } from "node:child_process";
 import { rm } from "node:fs/promises";
+import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import { freePorts } from "../../support/ports.ts";
 import { waitFor } from "../../support/wait.ts";
@@ -47,9 +48,11 @@ export async function startConcord(
   count: number,
   flags: readonly string[] = [],
   addressOf = async (port: number) => `http://localhost:${port}`,
+  firstFolder?: string,
 ): Promise<System> {
   const folder = join(parent, "concord");
   const ports = await freePorts(count);
+  if (firstFolder !== undefined) for (const port of ports) await cp(firstFolder, join(folder, String(port)), { recursive: true });
   const urls = await Promise.all(ports.map(addressOf));
   const servers = await Promise.all(
     ports.map((port, at) => {

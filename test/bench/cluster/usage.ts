@@ -48,6 +48,10 @@ export function memoryBytes({ child }: Server): number {
   return 1_024 * Number(/^RssAnon:\s*(\d+)/m.exec(readFileSync(`/proc/${child.pid}/status`, "latin1"))?.[1]);
 }
 
+export function writtenBytes({ child }: Server): number {
+  return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${child.pid}/io`, "latin1"))?.[1]);
+}
+
 /** The allocated size of all files in the folder. */
 export function diskBytes(folder: string): number {
   const names = readdirSync(folder, { recursive: true, encoding: "utf8" });

@@ -37,9 +37,11 @@ export async function startNodes(
   parent: string,
   rttMs: number,
   hasVoters: boolean,
+  usedFolder: string | undefined,
 ): Promise<Recoverable> {
   const flags = hasVoters ? ["--voters=node1,node2,node3"] : [];
-  const system = await startConcord(program, parent, 3, flags, async (port) => `http://localhost:${await delayed(t, port, rttMs)}`);
+  const addressOf = async (port: number) => `http://localhost:${await delayed(t, port, rttMs)}`;
+  const system = await startConcord(program, parent, 3, flags, addressOf, usedFolder);
   const servers = [...system.servers];
   t.teardown(() => stop(...servers).then(() => rm(system.folder, { recursive: true })));
   const source = hasVoters ? await waitFor("a primary", () => primaryOf(servers)) : servers[0]!;

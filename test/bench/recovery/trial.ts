@@ -3,7 +3,7 @@ import { randomBytes, randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { waitFor } from "../../support/wait.ts";
 import { command, keyAt, randomKey, runClients, setStep, type Run } from "../cluster/clients.ts";
-import { cpuUs, memoryBytes, untilQuiet } from "../cluster/usage.ts";
+import { cpuUs, memoryBytes, untilQuiet, writtenBytes } from "../cluster/usage.ts";
 import type { Server } from "../servers.ts";
 import type { Recoverable } from "./systems.ts";
 
@@ -25,6 +25,8 @@ export interface Figures {
   readonly tookMs: number;
   /** What the repair has sent and received. */
   readonly repairBytes: number | undefined;
+  /** What the recovering server has written to disk. */
+  readonly writtenBytes: number;
   readonly own: Usage;
   /** The CPU time of all other servers, and the memory of the one that takes the writes. */
   readonly source: Usage;
@@ -52,7 +54,7 @@ export async function fill(system: Recoverable, { keys, valueBytes }: Workload, 
   await settle(system);
 }
 
-function shuffled(count: number): Uint32Array {
+export function shuffled(count: number): Uint32Array {
   const order = new Uint32Array(count);
   for (let n = 0; n < count; n++) {
     const at = randomInt(n + 1);
@@ -88,6 +90,7 @@ async function recover(system: Recoverable, isDone: (server: Server) => Promise<
   } while (!(await isDone(server)));
   return {
     tookMs: performance.now() - beganMs,
+    writtenBytes: writtenBytes(server),
     own: { cpuMs: cpuUs([server]) / 1_000, peakBytes: ownBytes },
     source: { cpuMs: (cpuUs(others) - othersUs) / 1_000, peakBytes: sourceBytes },
     repairBytes: await system.repairBytes(server),
