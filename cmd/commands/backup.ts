@@ -44,12 +44,13 @@ export const backup = createCommand({
     const outcome = isStdout ? "the output is incomplete" : `${file} was not written`;
     let node = "";
     let begun = "";
+    let warning: string | undefined;
     const lost = new LostKeys();
     const bytes = await untilInterrupted(outcome, (signal) =>
       withClient(connection, async (client) => {
         const pieces = async function* (): AsyncGenerator<Uint8Array> {
           for await (const { bytes: piece, about, rows } of piecesIn(client.backup({ signal }))) {
-            if (about !== undefined) ({ node, begun } = about);
+            if (about !== undefined) ({ node, begun, warning } = about);
             lost.add(rows);
             yield piece;
           }
@@ -59,8 +60,9 @@ export const backup = createCommand({
         });
       }),
     );
-    const result = json ? JSON.stringify({ file, bytes, node, begun }) : `${name}: ${bytesText(bytes)} from ${printable(node)}`;
+    const result = json ? JSON.stringify({ file, bytes, node, begun, warning }) : `${name}: ${bytesText(bytes)} from ${printable(node)}`;
     (isStdout ? stderr : stdout).write(`${result}\n`);
+    if (warning !== undefined) stderr.write(`concord backup: warning: the backup may be outdated: ${printable(warning)}\n`);
     if (lost.count === 0) return EXIT.done;
     throw new Failure(EXIT.needsFix, `the backup lacks ${counted(lost.count, "key")} that the disk has lost: keep your older backups`);
   },

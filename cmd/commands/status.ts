@@ -40,6 +40,9 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
         `${paint("bold", escaped(node.name))}  ${node.address}, version ${escaped(node.version)}, up for ${durationText(node.uptimeMs)}`,
       ],
       ["keys", keysOf(node)],
+      ...(node.incomplete?.length
+        ? [["incomplete", paint("yellow", escaped(node.incomplete.map(({ reason }) => reason).join(", ")))]]
+        : []),
       ...primaryRows(node, paint),
       ...ringRows(node),
       ["hash", node.hash],

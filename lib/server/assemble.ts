@@ -14,6 +14,7 @@ import { ringApiOf } from "../api/http/peer/ring.ts";
 import { clusterSupportOf, STANDALONE } from "../api/redis/cluster.ts";
 import { createRedisServer } from "../api/redis/server.ts";
 import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
+import { Completeness } from "../cluster/maintenance/completeness.ts";
 import { createFilling } from "../cluster/maintenance/filling.ts";
 import { withQuorumReads } from "../cluster/kv/quorum-writes.ts";
 import { KeyFetcher } from "../cluster/maintenance/first-copy.ts";
@@ -95,7 +96,7 @@ export interface Resources {
 export async function assemble(resources: Resources, options: NodeOptions & Pick<ServeOptions, "idleMs">): Promise<RunningNode> {
   const { name, address, log, access, server, storage, disk, time, random, policies, parts, modes } = resources;
   const core = createCore(resources, options);
-  const { node, kv, httpLinks, round, clock, publish, shutdown, valueBytesMax } = core;
+  const { node, kv, httpLinks, round, clock, publish, shutdown, valueBytesMax, completeness } = core;
   const { replica } = node;
   const { gate } = round;
   const stopping = shutdown.signal;
@@ -113,7 +114,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const follow = agreement && ((onPoll: () => void) => modes.agreed!.followAgreed({ agreement, router: agreed.router }, onPoll));
   const observer = createObserver({ node, replica, kv, clock, view, follow, forwards: primary });
   const backups = { plan: options.backups, agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
-  const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, fail: core.fail, parts, ...backups });
+  const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, fail: core.fail, completeness, ...backups });
   const mayStop = createMayStop({ node, clock, parts }, options.folder);
   parts.add(createLateRecords({ kv, write: (operations) => keyspace.write(operations, { client: THIS_PROCESS }) }));
   parts.add(resources.voters && modes.primary!.watchVoters({ primary: node.primary!, replica, log }));
@@ -140,7 +141,8 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const reported = { node, kv, keyspace, runner, links: httpLinks, access, time, server, redis, grpc, broker, parts };
   const reports = createReports({ ...self, ...reported, clock, log, notReady, lineOf: modes.ring?.partitionedLineOf ?? lineOf }, options);
   const guards = { access: incoming, browsers: browsersOf(address, options), meter };
-  const data = { keyspace, policies, commands: runner.store, events: observer, isPartial: () => isPartial(core, parts) };
+  const isPartial = (isOwn: boolean): boolean => completeness.causesOf(isOwn ? "listings" : "forwarded", "marked").length > 0;
+  const data = { keyspace, policies, commands: runner.store, events: observer, isPartial };
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
   const preview = previewChange.bind(undefined, { members, ring, agreement });
   const operator = { maintenance, members, primary, preview, mayStop: mayStop.ask };
@@ -195,8 +197,6 @@ function addModes(resources: Resources, core: Core, options: NodeOptions) {
   const { node, kv, httpLinks: links, round, clock, publish, valueBytesMax, fail } = core;
   const { replica } = node;
   const { gate } = round;
-  if (options.voters?.length === 0 && resources.data.ring === undefined)
-    parts.add(guardDroppedVoters(replica.membership, resources.dropped, log));
   const primary = modes.primary?.primaryPartOf({ address, access, server, node, kv, round, gate, log }, options);
   const lag = modes.ring?.lagOf({ node, publish, valueBytesMax, log });
   const forwarding = primary ?? modes.ring?.ringForwardingOf({ address, access, server, node, kv, gate, log }, lag, options);
@@ -264,10 +264,6 @@ function startTicking(node: Node, { time, parts }: Resources, options: NodeOptio
   tick();
 }
 
-function isPartial({ kv }: Core, parts: NodeParts): boolean {
-  return parts.whyPartial() !== undefined || kv.stores.all().some(({ quarantine }) => quarantine.size > 0);
-}
-
 /** What Redis clients and HTTP clients get from a full copy, or from a ring. */
 function servicesOf({ kv }: Keyspace, admin: RingOperations | undefined, forwarding: Forwarding | undefined) {
   if (admin === undefined || forwarding === undefined)
@@ -309,14 +305,14 @@ function createCore(resources: Resources, options: NodeOptions) {
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting, fetchesOnDemand);
   const pace = createScrubPace(node);
   parts.add(kv, httpLinks, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
-  const filling = createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log), modes.ring?.ringShareOf(replica));
+  const { filling, completeness, guard } = watchCompleteness(resources, node, options);
   const firstCopy: KeyFetcher | undefined =
     filling && data.ring === undefined && !node.primary
-      ? new KeyFetcher({ filling, node, kv, later, firstRound: round.gate.opened })
+      ? new KeyFetcher({ filling, completeness, node, kv, later, firstRound: round.gate.opened })
       : undefined;
-  parts.add(filling && fillingPartOf(filling, firstCopy, replica, data.ring !== undefined));
+  parts.add(fillingPartOf(completeness, filling, firstCopy), guard);
 
-  const isFilling = (): boolean => filling?.state === "filling";
+  const isFilling = (): boolean => completeness.fetchesKeys;
 
   let resolveFailed: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (resolveFailed = resolve));
@@ -343,7 +339,15 @@ function createCore(resources: Resources, options: NodeOptions) {
     fail,
     firstCopy,
     isFilling,
+    completeness,
   };
+}
+
+function watchCompleteness({ data, dropped, log, parts, modes }: Resources, { replica, primary }: Node, { folder, voters }: NodeOptions) {
+  const filling = createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log), modes.ring?.ringShareOf(replica));
+  const guard = voters?.length === 0 && data.ring === undefined ? guardDroppedVoters(replica.membership, dropped, log) : undefined;
+  const isDiscovering = (): boolean => parts.isDiscovering;
+  return { filling, guard, completeness: new Completeness({ replica, filling, primary, isDiscovering, whyDropped: guard?.whyRefused }) };
 }
 
 function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }: NodeOptions): BrowsersOptions {

@@ -26,8 +26,6 @@ export interface NodePart {
   attention?(): readonly string[];
   /** Why `/readyz` must fail; undefined if it need not. */
   notReady?(): string | undefined;
-  /** Why this node's copy cannot stand for all the data, with the cure. Backups wait for as long. */
-  whyPartial?(): string | undefined;
   /** Why the cluster cannot do without this node now, each a clause (maintenance/may-stop.ts). */
   whyNeeded?(): readonly string[];
   /** True while clients should still wait after a start (first-round.ts). */
@@ -82,10 +80,6 @@ export class NodeParts {
 
   notReady(): string | undefined {
     return this.#parts.flatMap((part) => part.notReady?.() ?? [])[0];
-  }
-
-  whyPartial(): string | undefined {
-    return this.isDiscovering ? "this node is still looking for its peers" : this.#parts.flatMap((part) => part.whyPartial?.() ?? [])[0];
   }
 
   whyNeeded(): string[] {

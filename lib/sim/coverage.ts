@@ -78,6 +78,7 @@ const STORAGE = [
   "restart-broken-record",
   "doubt",
   "released",
+  "backup-refused",
   "entry-refused",
   "outlasted-term",
 ] as const;

@@ -8,6 +8,7 @@ import { ConcordError } from "../../lib/core/errors.ts";
 import { backupNames, backupProblems, createBackups } from "../../lib/server/maintenance/backups.ts";
 import { createCompactions } from "../../lib/server/maintenance/compactions.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { piecesIn } from "../../lib/storage/backup/backup-format.ts";
 import { withCopies } from "../../lib/storage/backup/online-copy.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -27,7 +28,7 @@ function createFixture() {
       clock: { now: (): Now => ({ ...now }) },
       log: { write: (_: string, line: string) => void lines.push(line) },
       stopping: new AbortController().signal,
-      whyPartial: (): string | undefined => undefined,
+      completeness: { causesOf: (): string[] => [] },
     },
   };
 }
@@ -91,7 +92,11 @@ test("a backup waits for a partial copy, is reported when it is overdue, and run
   const { common, pass } = createFixture();
   let why: string | undefined = "it is filling";
   const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n1", heal: async () => undefined };
-  const backups = createBackups({ ...options, whyPartial: () => why, plan: { folder, everyMs: 24 * HOUR_MS, keep: 1 } });
+  const backups = createBackups({
+    ...options,
+    completeness: { causesOf: () => (why === undefined ? [] : [why]) },
+    plan: { folder, everyMs: 24 * HOUR_MS, keep: 1 },
+  });
   const tick = async (): Promise<unknown[]> => {
     backups.onTick();
     await waitFor("the backup to end", () => backups.view()?.running === false);
@@ -103,6 +108,24 @@ test("a backup waits for a partial copy, is reported when it is overdue, and run
   t.deepEqual(await tick(), [0, `the backup into ${folder} is overdue, because it is filling`]);
   why = undefined;
   t.deepEqual(await tick(), [1]);
+});
+
+test("a backup of a copy that becomes incomplete meanwhile sends the reason instead of its end", async (t) => {
+  const storage = withCopies(createMemoryStorage());
+  await storage.write(Array.from({ length: 5_000 }, (_, at) => ({ key: `key ${at}`, value: Buffer.from("1") })));
+  const { common, lines } = createFixture();
+  const causes: string[] = [];
+  const completeness = { causesOf: () => causes };
+  const backups = createBackups({ ...common, completeness, storage, name: "n1", heal: async () => undefined, plan: undefined });
+  const { body } = await backups.stream();
+  causes.push("it has dropped its point");
+  await t.throwsAsync(
+    async () => {
+      for await (const piece of piecesIn(body)) t.truthy(piece);
+    },
+    { code: "storage-failed", message: /because it has dropped its point/ },
+  );
+  t.regex(lines.join(), /^backup failed: .* it has dropped its point/);
 });
 
 test("no older backup is deleted while the new one lacks keys that the disk has lost", async (t) => {

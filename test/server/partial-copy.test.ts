@@ -3,10 +3,12 @@ import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
+import { doctor } from "../../cmd/commands/doctor.ts";
 import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { forget } from "../../cmd/commands/members.ts";
 import { restore } from "../../cmd/commands/restore.ts";
+import { status } from "../../cmd/commands/status.ts";
 import { entryAt } from "../../lib/core/data/layout.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
@@ -87,6 +89,14 @@ for (const [why, startPeer] of Object.entries(UNHEARD)) {
   });
 }
 
+test("such a node marks its listings and exports as the primary too", async (t) => {
+  const node = await startTimedNode(t, { peers: [`http://localhost:${await freePort()}`], primary: true });
+  await until("it serves", async () => (await send(node.url, "GET", "/primary")).status === 200, [node]);
+  t.deepEqual(await marksAt(node), ["true"]);
+  t.is((await runWithStreams(exportCommand, [`--node=${node.url}`])).exitCode, 1);
+  t.regex((await runCommand(status, [`--node=${node.url}`])).stdout, /^incomplete +unconfirmed$/m);
+});
+
 test("such a node makes backups once that peer is forgotten", async (t) => {
   const peer = `http://localhost:${await freePort()}`;
   const node = await startTestNode(t, { peers: [peer] });
@@ -102,6 +112,8 @@ test("a node that has lost a key marks its listings, and its backup says so", as
   node.kv.scrub();
   await until("the scrub ends", () => node.kv.status().scrub.last !== undefined, [node]);
   t.deepEqual(await marksAt(node), ["true"]);
+  t.like((await send(node.url, "GET", "/status")).json, { incomplete: [{ reason: "lost-keys" }] });
+  t.regex((await runCommand(doctor, [`--node=${node.url}`])).stdout, /disk has lost keys/);
   const taken = await takeBackup(t, node);
   t.like(taken, { exitCode: 1, files: ["file"] });
   t.regex(taken.failure, /lacks 1 key that the disk has lost/);

@@ -18,6 +18,8 @@ const WRITER = "lib/core/collections/writer.ts";
 const GATE = "lib/cluster/node/primary.ts";
 const STRANGERS = "lib/cluster/primary/voters/strangers.ts";
 const LINEAGE = "lib/core/history/lineage.ts";
+const ROOM = "lib/cluster/primary/voters/room.ts";
+const COMPLETENESS = "lib/cluster/maintenance/completeness.ts";
 const ADMISSIONS = "lib/cluster/primary/voters/admissions.ts";
 const PULL = "lib/cluster/repair/pull.ts";
 const STORE = "lib/core/store/store.ts";
@@ -107,6 +109,14 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ["restored voters keep their own marks", "an-interrupted-restore-finishes", LINEAGE, "mark < this.#mark", "false"],
   ["a restored voter follows nobody", "a-restored-voter-catches-up", STRANGERS, 'own.isRestored && state.role === "primary"', "false"],
   ["a full follower keeps its undo rows", "a-full-follower-drops-its-point", FLOW, "this.room.needsRoom && this.#mayDropPoint", "false"],
+  ["any full follower drops its point", "a-full-follower-keeps-its-vote", ROOM, "return !isNearlyFull(reader, undoBytes)", "return true"],
+  [
+    "undo rows are measured once",
+    "deletions-fill-a-follower-with-undo-rows",
+    "lib/core/history/undo-size.ts",
+    "this.#next === undefined || key < this.#next",
+    "false",
+  ],
   ["a full follower needs no leave", "a-full-follower-keeps-a-needed-point", FLOW, " && this.#mayDropPoint", ""],
   ["a needed point is released", "a-full-follower-keeps-a-needed-point", ADMISSIONS, "!this.#isSpare(peer, followers)", "false"],
   [
@@ -126,6 +136,7 @@ const simulated: readonly Mutant[] = [
   { name: "any term confirms a request in the simulator", file: GATE, find: "depositions !== this.depositions", replace: "false" },
   { name: "a doubt is ignored in the simulator", file: POINTS, find: "sure, own.doubt === undefined", replace: "notAhead" },
   { name: "undo rows stay in the simulator", file: FLOW, find: "this.room.needsRoom && this.#mayDropPoint", replace: "false" },
+  { name: "a copy without a point allows a backup", file: COMPLETENESS, find: "? NO_POINT :", replace: "? undefined :" },
   { name: "a refused entry ends the rewind in the simulator", file: PULL, find: "this.mirror === undefined ||", replace: "true ||" },
   { name: "slow disks end the heartbeats in the simulator", file: ANNOUNCER, find: "unsavedMs >= beatMs", replace: "false" },
   {

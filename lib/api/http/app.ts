@@ -39,8 +39,8 @@ export interface AppDeps extends Omit<OperationDeps, "bodies"> {
   readonly takePairs: MergePairs;
   /** The hash of all data in the cluster. */
   readonly hash: () => string | Promise<string>;
-  /** Whether this node's copy is not filled, or has lost keys. */
-  readonly isPartial: () => boolean;
+  /** Whether a listing may lack keys. `isOwn`: this node answers it, and not another one as the primary. */
+  readonly isPartial: (isOwn: boolean) => boolean;
   /** Called for each rejected request about keys. */
   readonly onRejected: (request: RejectedRequest) => void;
   readonly log: Log;
@@ -95,12 +95,12 @@ export function registerRoutes(app: Hono<HttpEnv>, chainFor: (match: RouteMatch)
   register("ALL", "*", { routesOfPath: [] });
 }
 
-/** With a primary, only the hash comes from this node's own copy. */
-function markPartial({ isPartial, keyspace }: AppDeps, { path }: Route): Middleware {
+/** On a follower, only the hash comes from the node's own copy. */
+function markPartial({ isPartial, keyspace, primary }: AppDeps, { path }: Route): Middleware {
   const isOwn = !keyspace.isOneServer || path === "/store/hash";
   return async (c, next) => {
     await next();
-    if (isOwn && isPartial()) c.res.headers.set("concord-partial", "true");
+    if (isPartial(isOwn || primary?.isPrimary() === true)) c.res.headers.set("concord-partial", "true");
   };
 }
 

@@ -21,8 +21,8 @@ export interface MetricsText {
 
 /** Maintenance that an operator can request. */
 export interface Maintenance {
-  /** Streams a backup. Throws ConcordError. */
-  backup(): ReadableStream<Uint8Array>;
+  /** Streams a backup. Rejects with ConcordError. */
+  backup(): Promise<{ readonly body: ReadableStream<Uint8Array>; readonly isPartial: boolean }>;
   /** Starts compacting the data file. Returns the number under which the status reports it. Throws ConcordError. */
   compact(): number;
 }
@@ -79,7 +79,12 @@ export function createOperatorRoutes(
 
     scrub: (c) => json(c, { scrub: kv.scrub() }, 202),
 
-    backup: (c) => respondWithStream(c, maintenance.backup(), { "content-type": "application/octet-stream", "cache-control": "no-store" }),
+    async backup(c) {
+      const { body, isPartial } = await maintenance.backup();
+      const headers = { "content-type": "application/octet-stream", "cache-control": "no-store" };
+      c.env.outgoing.mayPause = true;
+      return respondWithStream(c, body, isPartial ? { ...headers, "concord-partial": "true" } : headers);
+    },
 
     compact: (c) => json(c, { compaction: maintenance.compact() }, 202),
 

@@ -5,7 +5,15 @@
  */
 import type { PrimaryStatus } from "../../core/interface/primary.ts";
 import type { RingStatus } from "../../core/interface/ring-status.ts";
-import type { AgreementView, BackupsView, BrokerView, ClockView, Comparison, CompactionView } from "../../core/interface/status.ts";
+import type {
+  AgreementView,
+  BackupsView,
+  Incompleteness,
+  BrokerView,
+  ClockView,
+  Comparison,
+  CompactionView,
+} from "../../core/interface/status.ts";
 import type { NodeStatus, RepairOptions, RepairUnderWay } from "../../core/interface/kv.ts";
 import type { RepairReceipt } from "../../core/interface/output.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
@@ -34,6 +42,8 @@ export interface NodeReport extends NodeStatus, Partial<RingStatus> {
   readonly keysHere?: number;
   /** Problems that need an operator's decision or action, one sentence each. Older nodes omit it. */
   readonly attention?: readonly string[];
+  /** Why the node's copy may not stand for all the data. Older nodes omit it. */
+  readonly incomplete?: readonly Incompleteness[];
   readonly version: string;
   /** Time since this process started serving. */
   readonly uptimeMs: number;

@@ -17,12 +17,12 @@ export interface FillingMark {
 export interface Filling {
   /** As of the last event or tick. */
   readonly state: Progress["kind"];
+  /** Set in the state `filling`. */
+  readonly why: string | undefined;
   /** The peers whose data the node waits for. None on a ring. */
   sources(): ClusterMember[];
   onEvent(event: ReplicaEvent): void;
   onTick(): void;
-  /** Undefined if the node is ready. */
-  notReady(): string | undefined;
 }
 
 /** `unknown`: no other node has shown data, so there is nothing to wait for yet. */
@@ -51,10 +51,12 @@ export function createFilling(replica: Replica, mark: FillingMark | undefined, r
     isMarked = !isMarked;
     mark?.set(isMarked);
   };
-  const awaitsPeers = (): boolean => replica.membership.members().some(({ status, leadsToSelf }) => status === "unknown" && !leadsToSelf);
   return {
     get state() {
       return progress.kind;
+    },
+    get why() {
+      return progress.kind === "filling" ? progress.why : undefined;
     },
     sources: () => share.sources?.() ?? [],
     onEvent(event) {
@@ -62,11 +64,6 @@ export function createFilling(replica: Replica, mark: FillingMark | undefined, r
       update();
     },
     onTick: update,
-    notReady() {
-      update();
-      if (progress.kind === "filling") return progress.why;
-      return progress.kind === "unknown" && awaitsPeers() ? "this node is new, and a peer has neither answered nor timed out" : undefined;
-    },
   };
 }
 

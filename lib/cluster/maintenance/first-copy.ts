@@ -11,10 +11,12 @@ import type { Later } from "../kv/kv-repairs.ts";
 import type { Node } from "../node/node.ts";
 import { fetchWhole } from "../replica/member-pages.ts";
 import type { ClusterMember } from "../replica/replica.ts";
+import type { Completeness } from "./completeness.ts";
 import type { Filling } from "./filling.ts";
 
 export interface FirstCopyDeps {
   readonly filling: Filling;
+  readonly completeness: Pick<Completeness, "fetchesKeys">;
   readonly node: Pick<Node, "fetch">;
   readonly kv: Pick<Kv, "get">;
   readonly later: Later;
@@ -48,7 +50,7 @@ export class KeyFetcher implements FirstCopy {
   }
 
   get isIncomplete(): boolean {
-    return this.#deps.filling.state === "filling";
+    return this.#deps.completeness.fetchesKeys;
   }
 
   lacks(key: string): boolean {
@@ -70,7 +72,7 @@ export class KeyFetcher implements FirstCopy {
   }
 
   watch(watcher: KeyWatcher): () => void {
-    const report = () => watcher.onOutage?.(this.isIncomplete ? { why: this.#deps.filling.notReady()!, affects: () => true } : undefined);
+    const report = () => watcher.onOutage?.(this.isIncomplete ? { why: this.#deps.filling.why!, affects: () => true } : undefined);
     if (this.isIncomplete) report();
     this.#listeners.add(report);
     return () => this.#listeners.delete(report);
@@ -136,6 +138,6 @@ export class KeyFetcher implements FirstCopy {
   }
 
   #refusal(consequence: string): ConcordError {
-    return new StillCopyingError(`${this.#deps.filling.notReady()}; ${consequence}: try again, or ask another node`);
+    return new StillCopyingError(`${this.#deps.filling.why}; ${consequence}: try again, or ask another node`);
   }
 }

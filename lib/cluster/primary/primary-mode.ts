@@ -86,6 +86,10 @@ export class PrimaryMode {
     return this.#watch?.whyCutOff;
   }
 
+  get durablePoint(): Point | undefined {
+    return this.#announcer.durablePoint;
+  }
+
   get pingExtras(): Extras {
     return { primary: this.options, ...this.voterExtras };
   }

@@ -28,6 +28,7 @@ import type { Stamps } from "../store/dots-and-stamps.ts";
 import { invariant, known } from "./invariant.ts";
 import { NewKeys } from "../store/new-keys.ts";
 import type { Lineage } from "./lineage.ts";
+import { UndoSize } from "./undo-size.ts";
 import type { Quarantine } from "../store/quarantine.ts";
 
 /** The part of the store that the history needs. */
@@ -83,6 +84,7 @@ export class History {
   #sweepFrom: string | undefined = UNDO;
   /** The keys with an undo row for this point, which saves a read for each other key. Unknown for a copy that was opened torn. */
   #saved: NewKeys | "none" | "unknown" = "unknown";
+  #undoSize: UndoSize | undefined;
 
   /** `touch` makes the store write a batch. */
   constructor(store: HistoryStore, overlay: Overlay, touch: () => void) {
@@ -230,6 +232,11 @@ export class History {
     return restored;
   }
 
+  /** The bytes that dropping the point would free, as far as they have been measured. */
+  measureUndoRows(): number {
+    return (this.#undoSize ??= new UndoSize()).measureSome(this.#overlay);
+  }
+
   /** Frees some undo rows, and returns whether more remain to be freed. A whole copy needs none of them. */
   sweepSome(): boolean {
     if (this.#sweepFrom === undefined || this.isTorn) return false;
@@ -262,7 +269,9 @@ export class History {
     for (const [key, old] of this.#old) {
       if (!this.#isFirstSave(key) && isFor(point, valueAt(this.#overlay, UNDO + key))) continue;
       const record = old instanceof Uint8Array ? old : old.length === 0 ? NO_RECORD : encodeSiblings(old);
-      this.#overlay.set(UNDO + key, Buffer.concat([bytesOfChars(point.digest), record]));
+      const row = Buffer.concat([bytesOfChars(point.digest), record]);
+      this.#overlay.set(UNDO + key, row);
+      this.#undoSize?.onAdded(UNDO + key, row);
       this.#sweepFrom = UNDO;
     }
     this.#old.clear();
@@ -281,6 +290,7 @@ export class History {
     const keys = [...rows.map(({ key }) => key), ...(damaged === undefined ? [] : [damaged])];
     for (const key of keys) this.#overlay.set(key, undefined);
     if (keys.length > 0) this.#touch();
+    this.#undoSize = undefined;
   }
 
   #standAt(point: Point): void {

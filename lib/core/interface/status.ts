@@ -122,6 +122,22 @@ export interface ScrubView {
   readonly waitingKeys: readonly string[];
 }
 
+/** A reason why a node's copy may not stand for all the data (lib/cluster/maintenance/completeness.ts). */
+export interface Incompleteness {
+  readonly reason:
+    | "dropped-voters"
+    | "discovering"
+    | "filling"
+    | "filling-share"
+    | "unconfirmed"
+    | "awaiting-peers"
+    | "no-point"
+    | "outside"
+    | "ignored"
+    | "lost-keys";
+  readonly why: string;
+}
+
 /** A node's scheduled backups. */
 export interface BackupsView {
   readonly folder: string;

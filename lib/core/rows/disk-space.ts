@@ -26,7 +26,7 @@ export interface Bounded {
   /**
    * Whether a new value fits, leaving a reserve for later deletions. `pendingBytes` were admitted before and are not written yet. They are
    * passed apart, because the storage reads the free space again after a certain amount of new bytes. With `usesReserve`, only
-   * the space that deletions need is left.
+   * the space that deletions need is left. Negative `pendingBytes` ask about a time after some rows have been removed.
    */
   hasSpace(valueBytes: number, pendingBytes?: number, usesReserve?: boolean): boolean;
 }
@@ -40,9 +40,12 @@ export function hasDiskSpace(
   return "hasSpace" in storage ? storage.hasSpace(valueBytes, pendingBytes, usesReserve) : true;
 }
 
+export const LARGEST_VALUE_BYTES = 1024 * 1024;
+
 /** Whether a value of the largest size would not fit. Other nodes then do not rely on this one. */
-export function isNearlyFull(storage: StorageReader): boolean {
-  return !hasDiskSpace(storage, 1024 * 1024);
+export function isNearlyFull(storage: StorageReader, freedBytes = 0): boolean {
+  // A storage counts pending bytes twice, to be safe. Freed ones must count only once.
+  return !hasDiskSpace(storage, LARGEST_VALUE_BYTES, -freedBytes / 2);
 }
 
 export const REFUSED_AS_FULL = "this node's disk is full: it accepts only deletions until space is freed";

@@ -3,13 +3,14 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Requester } from "../../core/interface/requester.ts";
 import type { Envelope } from "../../core/wire/stream.ts";
 import type { HttpError } from "../http/errors.ts";
+import type { Pausable } from "./deadlines.ts";
 import type { Routed } from "./meter.ts";
 import type { Pipelined } from "./pipelining.ts";
 
 /** `c.env`. Node's own request is needed for the raw URL and for the body of a GET, which a `Request` cannot carry. */
 export interface Bindings {
   readonly incoming: IncomingMessage;
-  readonly outgoing: ServerResponse & Routed & Pipelined & { omitsContentType?: boolean };
+  readonly outgoing: ServerResponse & Routed & Pipelined & Pausable & { omitsContentType?: boolean };
   readonly client: Requester;
   /** Set when the node is embedded: the path it is mounted at, such as /kv, and the raw URL after that path. */
   readonly mount?: { readonly path: string; readonly url: string };

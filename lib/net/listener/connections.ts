@@ -2,7 +2,7 @@
 import type { ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
 import { EXPIRED } from "../../core/interface/requester.ts";
-import { TOOK_TOO_LONG, type Deadlines, type Wait, type Watched } from "./deadlines.ts";
+import { TOOK_TOO_LONG, type Deadlines, type Pausable, type Wait, type Watched } from "./deadlines.ts";
 import { endWithError } from "./parser-error.ts";
 
 class Connection implements Watched {
@@ -21,7 +21,7 @@ class Connection implements Watched {
   }
 
   /** The response in progress. */
-  get response(): ServerResponse | undefined {
+  get response(): (ServerResponse & Pausable) | undefined {
     const responses = this.#responses;
     while (responses[0]?.writableFinished === true && responses[0].req.complete) responses.shift();
     return responses[0];
@@ -50,7 +50,7 @@ class Connection implements Watched {
     // Bodies are written in chunks with backpressure (api/http/exchange/response.ts), so this grows while the client reads.
     const progress = this.#socket.bytesWritten;
     if (response === undefined) return { reason: "request", progress };
-    if (response.headersSent && !response.writableFinished) return { reason: "reader", progress };
+    if (response.headersSent && !response.writableFinished) return { reason: "reader", progress, mayPause: response.mayPause };
     const bytes = this.#socket.bytesRead - this.#bytesBefore;
     return response.req.complete ? { reason: "handler", progress, bytes } : { reason: "body", progress: this.#requests, bytes };
   }

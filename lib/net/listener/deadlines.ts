@@ -13,6 +13,12 @@ export interface Wait {
   readonly progress: number;
   /** Bytes of the body that have arrived. Each extends the wait. */
   readonly bytes?: number;
+  readonly mayPause?: boolean | undefined;
+}
+
+export interface Pausable {
+  /** Set on a backup or an export. Its reader may be a pipe into ssh, which asks for a password first. */
+  mayPause?: boolean;
 }
 
 export interface Watched {
@@ -36,6 +42,9 @@ const CHECK_EVERY_MS = 1_000;
 /** A client that reads nothing for this long has stopped, or its link is too slow to finish. */
 const STALLED_MS = 8_000;
 
+/** The same for a `Pausable` response. */
+export const PAUSE_MS_MAX = 5 * 60_000;
+
 /** Base time for a request to arrive. Longer than the body reader's timeout, whose error is more specific. */
 const ARRIVAL_MS = 10_500;
 
@@ -52,7 +61,7 @@ const PING_EVERY_MS = 29_000;
 export function createDeadlines(handlerMsMax: number, isFull: () => boolean = () => false): Deadlines {
   const all = new Map<Watched, { last: Wait | undefined; ms: number }>();
 
-  const limitOf = ({ reason, bytes = 0 }: Wait, { idleMsMax = Infinity }: Watched): number => {
+  const limitOf = ({ reason, bytes = 0, mayPause = false }: Wait, { idleMsMax = Infinity }: Watched): number => {
     switch (reason) {
       case "request":
         return isFull() ? IDLE_WHEN_FULL_MS : idleMsMax;
@@ -61,7 +70,7 @@ export function createDeadlines(handlerMsMax: number, isFull: () => boolean = ()
       case "handler":
         return handlerMsMax + bytes / HANDLED_BYTES_PER_MS_MIN;
       case "reader":
-        return Math.min(handlerMsMax, STALLED_MS);
+        return mayPause ? PAUSE_MS_MAX : Math.min(handlerMsMax, STALLED_MS);
       case "ping":
         return PING_EVERY_MS;
       case "nothing":

@@ -6,11 +6,14 @@
  */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Maintenance } from "../../api/http/operator.ts";
+import type { Completeness } from "../../cluster/maintenance/completeness.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { BackupsView } from "../../core/interface/status.ts";
 import type { Clock, Log } from "../../core/ports.ts";
-import { backupOf, backupWithErrorReport, type BackupOptions } from "../../storage/backup/backup.ts";
+import { backupOf, type BackupOptions } from "../../storage/backup/backup.ts";
 import { PieceWriter } from "../../storage/backup/backup-format.ts";
 import { fileError } from "../../core/system-errors.ts";
 import { nameOfDraft, writeWholeFile } from "../../storage/atomic-file.ts";
@@ -26,19 +29,18 @@ export interface BackupPlan {
 }
 
 export interface Backups {
-  /** Streams a backup for an HTTP request. Throws `overloaded` or `unavailable`. */
-  stream(): ReadableStream<Uint8Array>;
+  /** Streams a backup for an HTTP request. Rejects with `overloaded` or `unavailable`. */
+  stream: Maintenance["backup"];
   /** Undefined without scheduled backups. */
   view(): BackupsView | undefined;
   onTick(): void;
 }
 
-export interface BackupsDeps extends Omit<BackupOptions, "nowMs"> {
+export interface BackupsDeps extends Omit<BackupOptions, "nowMs" | "warning" | "check"> {
   readonly plan: BackupPlan | undefined;
   readonly clock: Clock;
   readonly log: Log;
-  /** Why this node's copy cannot stand for all the data. */
-  readonly whyPartial: () => string | undefined;
+  readonly completeness: Pick<Completeness, "causesOf">;
 }
 
 /** Limits concurrent streams, because each one reads the whole store. */
@@ -50,43 +52,72 @@ const RETRY_MS = 10 * 60_000;
 /** The same after a partition or etcd was unavailable, which passes by itself. */
 const RETRY_SOON_MS = 10_000;
 
+/** After the reason of a failure, the connection stays for this long, so that `concord backup` can still read it. */
+const BREAK_AFTER_MS = 500;
+
 export function createBackups({ plan, clock, log, ...options }: BackupsDeps): Backups {
+  const { completeness } = options;
   let streams = 0;
   const scheduled = plan === undefined ? undefined : createScheduledBackups({ plan, clock, log, ...options });
+  const check = (): void => refuseFor(completeness.causesOf("backup", "refused"));
+  const explain = (error: unknown): ConcordError => {
+    log.write("warn", `backup failed: ${reasonOf(error)}`);
+    return new ConcordError("unavailable", reasonOf(error), { cause: error });
+  };
   return {
-    stream() {
-      const why = options.whyPartial();
-      if (why !== undefined) throw new ConcordError("unavailable", `no backup now, because ${why}. Try again, or ask another node`);
+    async stream() {
+      check();
       if (streams >= STREAMS_MAX) throw new ConcordError("overloaded", `${STREAMS_MAX} backups are being taken already; try again`);
       streams++;
-      const chunks = backupWithErrorReport({ ...options, nowMs: clock.now().wallMs }, reasonOf);
-      const end = (): void => {
-        streams--;
-      };
-      return new ReadableStream<Uint8Array>(
-        {
-          async pull(controller) {
-            const { value, done } = await chunks.next();
-            if (done !== true) return controller.enqueue(value);
-            end();
-            controller.close();
-          },
-          async cancel() {
-            end();
-            await chunks.return();
-          },
-        },
-        { highWaterMark: 0 },
-      );
+      const [warning] = completeness.causesOf("backup", "warns");
+      const pieces = backupOf({ ...options, nowMs: clock.now().wallMs, warning, check });
+      return { body: await streamOf(pieces, explain, () => streams--), isPartial: completeness.causesOf("listings", "marked").length > 0 };
     },
     view: () => scheduled?.view(),
     onTick: () => scheduled?.onTick(),
   };
 }
 
+function refuseFor([why]: readonly string[]): void {
+  if (why !== undefined) throw new ConcordError("unavailable", `no backup now, because ${why}. Try again, or ask another node`);
+}
+
+/** Rejects unless the first rows can be read, so that the status says so. A later failure sends its reason, and then fails the stream. */
+async function streamOf(pieces: AsyncGenerator<Buffer, void>, explain: (error: unknown) => Error, onEnd: () => void) {
+  let isOpen = true;
+  const end = (): void => {
+    if (isOpen) onEnd();
+    isOpen = false;
+  };
+  const next = (): Promise<Buffer | void> =>
+    pieces.next().then(
+      ({ value }) => value ?? end(),
+      (error: unknown) => {
+        end();
+        throw explain(error);
+      },
+    );
+  const first = [await next(), await next()];
+  const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    const piece = await Promise.resolve(first.shift() ?? next()).catch(async (error: Error) => {
+      controller.enqueue(new PieceWriter().failed(error.message));
+      await sleep(BREAK_AFTER_MS);
+      throw error;
+    });
+    if (piece === undefined) controller.close();
+    else controller.enqueue(piece);
+  };
+  const cancel = async (): Promise<void> => {
+    end();
+    await pieces.return();
+  };
+  return new ReadableStream<Uint8Array>({ pull, cancel }, { highWaterMark: 0 });
+}
+
 function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & { readonly plan: BackupPlan }): Omit<Backups, "stream"> {
   const { folder, everyMs, keep } = plan;
   const names = backupNames(options.name);
+  const obstacles = (): string[] => options.completeness.causesOf("schedule", "waits");
   let last: BackupsView["last"];
   let failed: BackupsView["failed"];
   let running = false;
@@ -116,7 +147,7 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
       await makeFolders(folder).catch((error: unknown) => Promise.reject(fileError(folder, error)));
       await removeDrafts();
       const writer = new PieceWriter();
-      const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs }, writer));
+      const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs, check: () => refuseFor(obstacles()) }, writer));
       last = { file, bytes, atMs: nowMs, tookMs: Math.round(clock.now().monotonicMs - monotonicMs) };
       failed = undefined;
       lostKeys = writer.lostKeys.count;
@@ -136,7 +167,7 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
   const waitingNow = (): BackupsView["waiting"] => {
     const forMs = Math.round(clock.now().monotonicMs - (dueMs ?? Infinity));
     if (forMs < 0) return undefined;
-    const why = running ? "the previous backup is still running" : options.whyPartial();
+    const why = running ? "the previous backup is still running" : obstacles()[0];
     return why === undefined ? undefined : { forMs, why };
   };
 
@@ -148,7 +179,7 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
     },
     onTick() {
       if (running || options.stopping.aborted || (dueMs !== undefined && clock.now().monotonicMs < dueMs)) return;
-      if (dueMs !== undefined && options.whyPartial() !== undefined) return;
+      if (dueMs !== undefined && obstacles().length > 0) return;
       running = true;
       void (dueMs === undefined ? findDue() : make()).finally(() => (running = false));
     },

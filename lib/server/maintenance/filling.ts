@@ -1,9 +1,9 @@
-/** The part of a node that starts without its share, and the file that says that it is still copying (cluster/maintenance/filling.ts). */
+/** The part that fills a new node and reports an incomplete copy, and the file that says that the node is still copying. */
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import type { Completeness } from "../../cluster/maintenance/completeness.ts";
 import type { Filling, FillingMark } from "../../cluster/maintenance/filling.ts";
 import type { KeyFetcher } from "../../cluster/maintenance/first-copy.ts";
-import type { Replica } from "../../cluster/replica/replica.ts";
 import type { Log } from "../../core/ports.ts";
 import type { NodePart } from "../parts.ts";
 import { writeStateFile } from "../state-file.ts";
@@ -11,34 +11,23 @@ import { writeStateFile } from "../state-file.ts";
 export const FILLING_FILE = "concord-filling";
 
 /** `fetcher`: undefined with a ring or a primary, where a node that is being filled forwards requests. */
-export function fillingPartOf(filling: Filling, fetcher: KeyFetcher | undefined, replica: Replica, isRing: boolean): NodePart {
-  /** A peer that is down or refused may have the cluster's data. */
-  const unheard = (): string | undefined =>
-    replica.membership.members().find(({ isUp, wasMet, leadsToSelf }) => !isUp && !wasMet && !leadsToSelf)?.address ??
-    replica.members.otherLayouts[0]?.peer;
+export function fillingPartOf(completeness: Completeness, filling: Filling | undefined, fetcher: KeyFetcher | undefined): NodePart {
   const firstCopy = (): "copying" | "unconfirmed" | undefined => {
-    filling.onTick();
-    if (filling.state !== "unknown") return filling.state === "filling" ? "copying" : undefined;
-    return unheard() === undefined ? undefined : "unconfirmed";
+    if (completeness.causesOf("export", "warns").length > 0) return "unconfirmed";
+    return fetcher?.isIncomplete === true ? "copying" : undefined;
   };
   return {
     onEvent(event) {
-      filling.onEvent(event);
+      filling?.onEvent(event);
       fetcher?.update();
     },
     onTick() {
-      filling.onTick();
+      filling?.onTick();
       fetcher?.update();
     },
-    notReady: () => filling.notReady(),
-    whyPartial() {
-      const state = firstCopy();
-      if (state === "unconfirmed")
-        return `this node started empty, and has never compared its data with ${unheard()}; see concord doctor, or forget that node`;
-      // A ring reads each partition from a complete copy.
-      return state === "copying" && !isRing ? filling.notReady() : undefined;
-    },
-    about: () => ({ firstCopy: fetcher && firstCopy() }),
+    notReady: () => completeness.causesOf("ready", "no")[0],
+    attention: () => completeness.causesOf("doctor", "reports"),
+    about: () => ({ firstCopy: firstCopy(), incomplete: completeness.reasons() }),
   };
 }
 

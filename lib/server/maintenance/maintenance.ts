@@ -1,12 +1,13 @@
 /** Combines backups and compaction, and exposes them to the routes, the status and the metrics. */
 import type { Maintenance } from "../../api/http/operator.ts";
 import type { Clock, Log } from "../../core/ports.ts";
+import type { Completeness } from "../../cluster/maintenance/completeness.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { Family } from "../../runtime/metrics.ts";
 import type { DiskStorage } from "../../storage/disk.ts";
 import type { BackupOptions } from "../../storage/backup/backup.ts";
 import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
-import type { NodePart, NodeParts } from "../parts.ts";
+import type { NodePart } from "../parts.ts";
 import { backupProblems, createBackups, type BackupPlan } from "./backups.ts";
 import { createCompactions } from "./compactions.ts";
 
@@ -19,7 +20,7 @@ export interface MaintenanceDeps {
   readonly log: Log;
   readonly stopping: AbortSignal;
   readonly node: Node;
-  readonly parts: Pick<NodeParts, "whyPartial">;
+  readonly completeness: Completeness;
   readonly fail: (error: Error) => void;
   readonly clusterRows?: BackupOptions["clusterRows"];
   readonly agreedRows?: BackupOptions["agreedRows"];
@@ -37,10 +38,10 @@ export async function healDamage(node: Node): Promise<void> {
   while (node.replica.scrubber.isRunning && performance.now() < endMs);
 }
 
-export function createMaintenance({ node, plan, disk, fail, parts, ...deps }: MaintenanceDeps): Maintenance & NodePart {
+export function createMaintenance({ node, plan, disk, fail, ...deps }: MaintenanceDeps): Maintenance & NodePart {
   if (disk !== undefined) disk.searches.areChecked = () => node.replica.scrubber.isRunning;
   const heal = (): Promise<void> => healDamage(node);
-  const backups = createBackups({ ...deps, plan, heal, whyPartial: () => parts.whyPartial() });
+  const backups = createBackups({ ...deps, plan, heal });
   const compactions = createCompactions({
     ...deps,
     disk,

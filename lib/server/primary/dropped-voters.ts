@@ -16,6 +16,10 @@ export interface DroppedRecord {
   readonly record: VoterRecord;
 }
 
+interface DroppedGuard extends NodePart {
+  readonly whyRefused: () => string | undefined;
+}
+
 const REFUSAL =
   "this node was started with an empty --voters=, but a peer still has voters. Restart it with the cluster's --voters=NAMES. " +
   "To turn voters off, stop all nodes before you start any with --voters=";
@@ -23,7 +27,7 @@ const REFUSAL =
 const refuse = (): Promise<never> => Promise.reject(new ConcordError("unavailable", REFUSAL));
 const REFUSING: Source = { read: refuse, write: refuse, list: refuse, count: refuse, conflicts: refuse, why: refuse, holders: refuse };
 
-export function guardDroppedVoters(membership: Membership, dropped: DroppedRecord | undefined, log: Log): NodePart {
+export function guardDroppedVoters(membership: Membership, dropped: DroppedRecord | undefined, log: Log): DroppedGuard {
   let isRefused = false;
   let restored: Promise<void> | undefined;
 
@@ -48,9 +52,7 @@ export function guardDroppedVoters(membership: Membership, dropped: DroppedRecor
     onEvent: () => {
       refuses();
     },
-    notReady: () => (refuses() ? REFUSAL : undefined),
-    whyPartial: () => (refuses() ? REFUSAL : undefined),
-    attention: () => (refuses() ? [REFUSAL] : []),
+    whyRefused: () => (refuses() ? REFUSAL : undefined),
     close: async () => restored,
   };
 }

@@ -9,7 +9,7 @@ import type { NodePart } from "../parts.ts";
 const WARN_AFTER_TICKS = 5;
 
 interface Deps {
-  readonly primary: Pick<Primary, "status" | "whyCutOff">;
+  readonly primary: Pick<Primary, "status">;
   readonly replica: Pick<Replica, "self" | "membership">;
   readonly log: Log;
 }
@@ -18,11 +18,6 @@ export function watchVoters(deps: Deps): NodePart {
   let ages = new Map<string, number>();
   return {
     whyNeeded: () => whyNeeded(deps),
-    whyPartial() {
-      // Both sides of such a pair ignore each other. The one without a majority may hold outdated data.
-      const [stranger] = (deps.primary.whyCutOff === undefined ? undefined : deps.primary.status().voters?.strangers) ?? [];
-      return stranger && strangerText(stranger);
-    },
     onTick() {
       ages = new Map(problemsOf(deps.primary.status()).map((text) => [text, (ages.get(text) ?? 0) + 1]));
       for (const [text, ticks] of ages) if (ticks === WARN_AFTER_TICKS) deps.log.write("warn", text);

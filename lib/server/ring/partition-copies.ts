@@ -10,6 +10,7 @@ import type { PartitionStores } from "../../core/partitions/partition-stores.ts"
 import type { StorageChange } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
 import type { Store } from "../../core/store/store.ts";
+import { PAUSE_MS_MAX } from "../../net/listener/deadlines.ts";
 import { readNextPart } from "../../storage/backup/backup.ts";
 import { rest, type CopiedStorage, type RunningCopy } from "../../storage/backup/online-copy.ts";
 import { isComplete } from "./report.ts";
@@ -31,7 +32,8 @@ interface Session {
 }
 
 const SESSIONS_MAX = 16;
-const IDLE_MS = 60_000;
+/** The backup's reader may pause. */
+const IDLE_MS = PAUSE_MS_MAX + 10_000;
 
 export class PartitionCopies {
   readonly #stores: PartitionStores;

@@ -1,4 +1,5 @@
-/** Checks that a new or emptied node holds its share when it calls itself ready. Waived if a disk has lost something since its start. */
+/** Checks that a new or emptied node holds its share when it is ready or allows a backup. Waived if a disk has lost something since. */
+import { Completeness } from "../../cluster/maintenance/completeness.ts";
 import { createFilling, type Filling, type FillingMark } from "../../cluster/maintenance/filling.ts";
 import { ringShareOf } from "../../cluster/maintenance/ring-share.ts";
 import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
@@ -7,15 +8,19 @@ import { partitionOf } from "../../core/partitions/slots.ts";
 import type { World } from "../world/world.ts";
 import type { WriteRecord } from "./ledger.ts";
 
+interface Readiness extends Pick<Filling, "onEvent" | "onTick"> {
+  readonly completeness: Completeness;
+}
+
 /** Call this at each start. It checks the first moment at which the node is ready and sees other data. */
-export function watchReadiness(
-  world: World,
-  name: string,
-  replica: Replica,
-  mark: FillingMark,
-): Pick<Filling, "onEvent" | "onTick" | "notReady"> | undefined {
+export function watchReadiness(world: World, name: string, replica: Replica, mark: FillingMark): Readiness {
   const filling = createFilling(replica, mark, ringShareOf(replica));
-  if (filling === undefined && !mark.isSet) return undefined;
+  const completeness = new Completeness({ replica, filling });
+  if (filling === undefined && !mark.isSet) return { completeness, onEvent: () => undefined, onTick: () => undefined };
+  const ring = ringOf(replica);
+  // A ring's backup comes from the other nodes.
+  const claimsNothing = (): boolean =>
+    completeness.causesOf("ready", "no").length > 0 && (ring !== undefined || completeness.causesOf("backup", "refused").length > 0);
   const { ledger, events, coverage } = world;
   const startMs = events.nowMs;
   const earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
@@ -23,11 +28,10 @@ export function watchReadiness(
   let isChecked = false;
   const probe = (): void => {
     if (isChecked || world.lastLossMs > startMs) return;
-    if (filling?.notReady() !== undefined) {
+    if (claimsNothing()) {
       hasWaited = true;
       return;
     }
-    const ring = ringOf(replica);
     const share = earlier.filter(
       (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(replica, record, mark.isSet),
     );
@@ -39,7 +43,7 @@ export function watchReadiness(
     if (lacking !== undefined) world.fail("ready-too-soon", `${name} is ready without ${ledger.label(lacking.dot)} of ${lacking.key}`);
   };
   return {
-    notReady: () => filling?.notReady(),
+    completeness,
     onEvent(event) {
       filling?.onEvent(event);
       probe();

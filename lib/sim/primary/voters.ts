@@ -77,7 +77,7 @@ export class VoterChecks {
     for (const { name, running } of this.#machines) {
       const { members, pending, hasOneHistory } = running!.node.primary!.status().voters!;
       if (!hasOneHistory) this.#world.fail("voter-missing", `${name} keeps no history`);
-      const whyUnfit = running!.readiness?.notReady() ?? whyNotWhole(running!.node.replica.store);
+      const whyUnfit = running!.readiness.completeness.causesOf("ready", "no")[0] ?? whyNotWhole(running!.node.replica.store);
       if (whyUnfit !== undefined) this.#world.fail("voter-missing", `${name}: ${whyUnfit}`);
       const isFit = ({ state, behind, isFull }: VoterStatus): boolean => state === "counts" && behind === undefined && isFull !== true;
       const late = members.find((voter) => !isFit(voter) && !this.#isReplaced(voter.name));

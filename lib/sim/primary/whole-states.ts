@@ -5,9 +5,13 @@
  *   late-merge   no message changes the data of a primary
  *   torn-state   a primary begins with a state that an earlier one has had
  *   no-point     a voter that counts has a point
+ *   torn-backup  while a node allows a backup, its disk has one of those states, or the undo rows that lead back to one
  *   undo-failed  a torn candidate returns to its point, unless a disk is damaged
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
+import { ByteReader } from "../../core/data/bytes.ts";
+import { POINT } from "../../core/data/layout.ts";
+import { readPoint } from "../../core/wire/point.ts";
 import type { Prng } from "../prng.ts";
 import type { Faults } from "../world/faults.ts";
 import type { Machine } from "../world/machine.ts";
@@ -54,6 +58,7 @@ export class WholeStates {
       return outputs;
     };
     replica.endBatch = (now) => {
+      this.#checkBackup(replica);
       this.#killIfTorn(replica);
       return endBatch(now);
     };
@@ -71,6 +76,18 @@ export class WholeStates {
     const { counts = false, losses } = primary!.election.voters ?? {};
     if (counts && losses === store.losses && store.history?.isLeading === false && store.history.point === undefined)
       this.#world.fail("no-point", `${self.name} counts without a point`);
+  }
+
+  /** A restore returns to the stored point. `undo-failed` checks the way there. */
+  #checkBackup(replica: Replica): void {
+    const machine = [...this.#machines.values()].find(({ running }) => running?.node.replica === replica);
+    if (!this.isFounded || machine === undefined || replica.store.history === undefined) return;
+    const { completeness } = machine.running!.readiness;
+    const row = machine.disk.get(POINT);
+    if (row !== undefined && this.#states.has(readPoint(new ByteReader(row)).digest)) return;
+    if (completeness.causesOf("backup", "refused").length + completeness.causesOf("backup", "warns").length > 0)
+      return this.#world.coverage.count("backup-refused");
+    this.#world.fail("torn-backup", `${replica.self.name} allows a backup of a state that no primary has had`);
   }
 
   #checkUndone({ self, store }: Replica): void {

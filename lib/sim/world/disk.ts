@@ -272,8 +272,10 @@ export class Disk {
       },
       range: (from, to, limit) => this.#range(from, to, limit),
       rangeBack: (from, to, limit) => this.#rangeBack(from, to, limit),
+      // Only the removal of undo rows makes `pendingBytes` negative.
       hasSpace: (bytes, pendingBytes = 0) =>
-        !this.isOverSize && (bytes + pendingBytes < LARGE_BYTES || this.#deps.nowMs() >= this.fullUntilMs),
+        (!this.isOverSize || pendingBytes < 0) &&
+        (bytes + Math.max(0, pendingBytes) < LARGE_BYTES || this.#deps.nowMs() >= this.fullUntilMs),
       write: (batch) =>
         new Promise((resolve, reject) => {
           if (generation !== this.#generation) return;

@@ -392,7 +392,7 @@ export class Machine implements Receiver {
     this.#running.view.recordMetPeers();
     if (this.#world.plan.settings.rotatesEachTick === true) for (const store of this.stores) store.rotateIncarnation();
     node.tick();
-    this.#running?.readiness?.onTick();
+    this.#running?.readiness.onTick();
     this.clock.keep(clock.time);
   }
 
@@ -485,7 +485,7 @@ export class Machine implements Receiver {
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           traceEvent(this.#world, this, view, event);
           this.#world.onEvent?.(name, event);
-          readiness?.onEvent(event);
+          readiness.onEvent(event);
           if (event.kind === "leave-ended") this.#onLeaveEnded(event.result);
         },
         onChanges: (changes) => kv.onChanges(changes),

@@ -62,6 +62,8 @@ export interface About {
   readonly begun: string;
   /** The row format: one of the two numbers above, or 2 in older unpartitioned backups. */
   readonly format: number;
+  /** Why the node's copy may have been outdated. */
+  readonly warning?: string;
 }
 
 const deflate = promisify<Buffer, { readonly level: number }, Buffer>(deflateRaw);
@@ -239,9 +241,9 @@ function checkFirstLine(line: Buffer): void {
 }
 
 function aboutIn(content: Buffer): About {
-  const { node, begun, format } = parse<Partial<About>>(content);
+  const { node, begun, format, warning } = parse<Partial<About>>(content);
   if (typeof node !== "string" || typeof begun !== "string" || !Number.isSafeInteger(format)) throw damaged("its header is incomplete");
-  return { node, begun, format: format! };
+  return { node, begun, format: format!, ...(typeof warning === "string" && { warning }) };
 }
 
 function isStreamRow({ key, value }: StorageChange): boolean {

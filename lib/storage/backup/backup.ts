@@ -14,6 +14,10 @@ export interface BackupOptions {
   /** The node's name. */
   readonly name: string;
   readonly nowMs: number;
+  /** Stored in the file, for whoever restores it. */
+  readonly warning?: string | undefined;
+  /** Throws if the storage must not be copied. Called with each part, because the backup has the state at the last one. */
+  readonly check?: () => void;
   /** Aborting it ends the backup with the signal's reason. */
   readonly stopping: AbortSignal;
   /** Called for an unreadable row. Resolves when the row may have been repaired. */
@@ -29,9 +33,9 @@ const HEALED_MAX = 3;
 
 /** Throws ConcordError, or the storage's error. */
 export async function* backupOf(options: BackupOptions, writer = new PieceWriter()): AsyncGenerator<Buffer, void, void> {
-  const { name, nowMs, stopping, clusterRows } = options;
+  const { name, nowMs, stopping, clusterRows, warning } = options;
   const format = clusterRows === undefined ? UNPARTITIONED_BACKUP : PARTITIONED_BACKUP;
-  yield writer.about({ node: name, begun: new Date(nowMs).toISOString(), format });
+  yield writer.about({ node: name, begun: new Date(nowMs).toISOString(), format, ...(warning !== undefined && { warning }) });
   // First, because etcd keeps a revision only for a while.
   for await (const rows of options.agreedRows?.() ?? []) {
     stopping.throwIfAborted();
@@ -45,30 +49,21 @@ export async function* backupOf(options: BackupOptions, writer = new PieceWriter
   yield writer.end();
 }
 
-async function* ownPieces({ storage, stopping, heal }: BackupOptions, writer: PieceWriter): AsyncGenerator<Buffer, void, void> {
+async function* ownPieces({ storage, stopping, heal, check }: BackupOptions, writer: PieceWriter): AsyncGenerator<Buffer, void, void> {
   const copy = storage.beginCopy();
   try {
     for (let isLast = false; !isLast;) {
       stopping.throwIfAborted();
-      const part = await readNextPart(copy, heal, (rows) => writer.rows(rows));
+      const part = await readNextPart(copy, heal, (rows) => {
+        check?.();
+        return writer.rows(rows);
+      });
       yield await part.encoded;
       ({ isLast } = part);
       if (!isLast) await rest(part.restMs);
     }
   } finally {
     storage.endCopy(copy);
-  }
-}
-
-/** Like `backupOf`, but reports a failure inside the stream, for a consumer that has no other channel. */
-export async function* backupWithErrorReport(
-  options: BackupOptions,
-  reasonOf: (error: unknown) => string,
-): AsyncGenerator<Buffer, void, void> {
-  try {
-    yield* backupOf(options);
-  } catch (error) {
-    yield new PieceWriter().failed(reasonOf(error));
   }
 }
 

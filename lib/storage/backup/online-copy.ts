@@ -81,6 +81,8 @@ export class RunningCopy {
 
   /** Call when a batch is readable. */
   note(batch: StorageBatch): void {
+    // The next part fails anyway, and a reader may pause for minutes before it asks.
+    if (this.#noted.size > NOTED_MAX) return;
     for (const { key } of batch) {
       if (!this.#covers(key)) continue;
       this.#written++;

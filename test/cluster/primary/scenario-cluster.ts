@@ -151,5 +151,6 @@ function rowOf(storage: MemoryStorage, key: string): Uint8Array | undefined {
 function hasSpace({ isFull, diskValues, storage }: Machine, bytes: number, pendingBytes: number): boolean {
   if (diskValues === undefined) return !isFull;
   const values = storage.range("", "\xff", 10_000).rows.filter(({ value }) => value.length >= 1_024).length;
-  return bytes < 1_024 || values + Math.floor(pendingBytes / 1_024) < diskValues;
+  // See isNearlyFull for negative bytes.
+  return bytes < 1_024 || values + Math.trunc((pendingBytes < 0 ? 2 * pendingBytes : pendingBytes) / 1_024) < diskValues;
 }

@@ -64,9 +64,13 @@ test("a backup fails rather than leave out a partition, and a scheduled one repo
   const backups = { folder, everyMs: 1_000, keep: 1 };
   const [first, second] = await startRing(t, 2, (at) => ({ copies: 1, ...(at === 0 && { backups, createTicker: undefined }) }));
   await second!.stop();
-  const file = await download(t, first!);
   const reason = /4 partitions have no complete copy in reach; the holders are node2/;
-  await t.throwsAsync(restoreBackup({ file, folder: await temporaryFolder(t), stopping }), { message: reason });
+  // A refusal must give up its slot, of which there are two.
+  for (let times = 0; times < 3; times++) {
+    const { status, text } = await send(first!.url, "POST", "/backup");
+    t.is(status, 503);
+    t.regex(text, reason);
+  }
   const isReported = async () => reason.test(String((await send(first!.url, "GET", "/status")).json.attention));
   await until("the failure to be reported", isReported, [first!]);
 });

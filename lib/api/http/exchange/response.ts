@@ -81,7 +81,7 @@ function inChunks(source: ReadableStream<Uint8Array>, outgoing: ServerResponse):
   const reader = source.getReader();
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
     const part = await reader.read().catch((error: unknown) => {
-      outgoing.destroy(error as Error);
+      abort(outgoing, error as Error);
     });
     if (part === undefined) return;
     if (part.done) return controller.close();
@@ -89,4 +89,11 @@ function inChunks(source: ReadableStream<Uint8Array>, outgoing: ServerResponse):
     for (let at = 0; at < part.value.length; at += CHUNK_BYTES) controller.enqueue(part.value.subarray(at, at + CHUNK_BYTES));
   };
   return new ReadableStream({ pull, cancel: (reason) => reader.cancel(reason) }, { highWaterMark: 0 });
+}
+
+/** In HTTP/1.0, which proxies still speak, a close marks the end of the body. Only a reset does not, and TLS sockets cannot send one. */
+function abort(outgoing: ServerResponse, error: Error): void {
+  const { socket, req } = outgoing;
+  if (req.httpVersion === "1.0" && socket !== null && !socket.destroyed && !("encrypted" in socket)) socket.resetAndDestroy();
+  else outgoing.destroy(error);
 }

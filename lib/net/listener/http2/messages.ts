@@ -49,6 +49,8 @@ export class Http2Response extends Http2ServerResponse<Http2Request> implements 
   client = THIS_PROCESS;
   /** A streaming call, whose client may stay silent indefinitely. */
   isStreamingCall = false;
+  /** See `Pausable`. */
+  mayPause = false;
 
   constructor(stream: ServerHttp2Stream) {
     super(stream);

@@ -143,7 +143,7 @@ function watchStream(incoming: Http2Request, outgoing: Http2Response, refuse: Ht
   stream.on("drain", () => drains++);
   return {
     wait() {
-      if (stream.writableLength > 0) return { reason: "reader", progress: drains - stream.writableLength };
+      if (stream.writableLength > 0) return { reason: "reader", progress: drains - stream.writableLength, mayPause: outgoing.mayPause };
       if (outgoing.isStreamingCall) return { reason: "nothing", progress: 0 };
       if (stream.state.remoteClose === 0) return { reason: "body", progress: 0, bytes: incoming.bytesReceived };
       return { reason: outgoing.headersSent ? "nothing" : "handler", progress: 0, bytes: incoming.bytesReceived };

@@ -87,8 +87,10 @@ export function createExport({ keyspace }: OperationDeps): Operation {
     responses: { 200: { description: "A stream of lines.", content: { [LINES_TYPE]: exportedLine } } },
     errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/export?prefix=user/'",
-    handle: (c, { query }) =>
-      streamPages(c, { "content-type": LINES_TYPE }, pagesOfLines(keyspace, query.prefix, query.after, query.inParts)),
+    handle(c, { query }) {
+      c.env.outgoing.mayPause = true;
+      return streamPages(c, { "content-type": LINES_TYPE }, pagesOfLines(keyspace, query.prefix, query.after, query.inParts));
+    },
   });
 }
 
