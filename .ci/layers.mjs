@@ -42,7 +42,7 @@ const layers = {
   agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts", "lib/storage/atomic-file.ts"], node: true },
   storage: { from: ["core"], node: true },
   runtime: { from: ["core"], node: true },
-  "net/auth": { from: ["core", "lib/storage/atomic-file.ts", "lib/storage/make-folders.ts"], node: true },
+  "net/auth": { from: ["core", "lib/storage/atomic-file.ts", "lib/storage/fsync.ts", "lib/storage/make-folders.ts"], node: true },
   "net/transport": { from: ["core", "net/auth"], node: true },
   "net/http": { from: ["core"] },
   "net/listener": { from: ["core", "net/auth", "net/http"], node: true },
@@ -110,7 +110,9 @@ const layers = {
         "lib/storage/backup/backup-format.ts",
         "lib/storage/backup/restore.ts",
         "lib/storage/backup/rescue.ts",
+        "lib/storage/backup/contents.ts",
         "lib/storage/atomic-file.ts",
+        "lib/storage/fsync.ts",
       ],
       // Settings are checked against the data folder and the installed etcd before a node starts.
       ...["lib/storage/folder.ts", "lib/agree/member/folder.ts", "lib/agree/member/program.ts"],

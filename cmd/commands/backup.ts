@@ -18,7 +18,7 @@ export const backup = createCommand({
     "One backup holds the whole cluster. In a partitioned cluster, the node fetches each partition from a holder, each as a snapshot " +
       "of its own, and the backup fails if one is unavailable. The file is not encrypted.",
     "A node that may not have all the data yet refuses. Exit code 1: the backup was written, but lacks keys that the node's disk has lost.",
-    "For scheduled backups, use concord serve … --every=1d --keep=7.",
+    "concord restore FILE --dry-run checks a backup. For scheduled backups, use concord serve … --every=1d --keep=7.",
   ],
   args: {
     file: { type: "positional", required: true, description: "The file to create, which must not exist, or - for standard output." },
@@ -36,23 +36,20 @@ export const backup = createCommand({
   ],
   async run({ file, json, ...connection }, { stdout, stderr }) {
     // Imported lazily, so that --help does not load the storage engine.
-    const { LostKeys, piecesIn } = await import("../../lib/storage/backup/backup-format.ts");
+    const { piecesIn } = await import("../../lib/storage/backup/backup-format.ts");
+    const { Contents } = await import("../../lib/storage/backup/contents.ts");
     const isStdout = await namesStream(file, stdout);
     if (isStdout && stdout.isTTY === true)
       throw usageFailure("standard output is a terminal: name a file, or pipe the backup into a command");
     const name = isStdout ? "standard output" : file;
     const outcome = isStdout ? "the output is incomplete" : `${file} was not written`;
-    let node = "";
-    let begun = "";
-    let warning: string | undefined;
-    const lost = new LostKeys();
+    const contents = new Contents();
     const bytes = await untilInterrupted(outcome, (signal) =>
       withClient(connection, async (client) => {
         const pieces = async function* (): AsyncGenerator<Uint8Array> {
-          for await (const { bytes: piece, about, rows } of piecesIn(client.backup({ signal }))) {
-            if (about !== undefined) ({ node, begun, warning } = about);
-            lost.add(rows);
-            yield piece;
+          for await (const piece of piecesIn(client.backup({ signal }))) {
+            contents.add(piece);
+            yield piece.bytes;
           }
         };
         return (isStdout ? copyTo(toOutput(stdout), pieces()) : save(file, pieces())).catch((error: unknown) => {
@@ -60,11 +57,12 @@ export const backup = createCommand({
         });
       }),
     );
+    const { node, begun, warning, lostKeys } = contents.report();
     const result = json ? JSON.stringify({ file, bytes, node, begun, warning }) : `${name}: ${bytesText(bytes)} from ${printable(node)}`;
     (isStdout ? stderr : stdout).write(`${result}\n`);
-    if (warning !== undefined) stderr.write(`concord backup: warning: the backup may be outdated: ${printable(warning)}\n`);
-    if (lost.count === 0) return EXIT.done;
-    throw new Failure(EXIT.needsFix, `the backup lacks ${counted(lost.count, "key")} that the disk has lost: keep your older backups`);
+    if (warning !== undefined) stderr.write(`concord backup: warning: ${printable(warning)}\n`);
+    if (lostKeys === 0) return EXIT.done;
+    throw new Failure(EXIT.needsFix, `the backup lacks ${counted(lostKeys, "key")} that the disk has lost: keep your older backups`);
   },
 });
 

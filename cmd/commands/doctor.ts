@@ -151,7 +151,7 @@ function networkPartition(queried: Examined, cutOff: readonly Examined[]): Findi
 function withoutRemediesForLoss(finding: Finding): Finding {
   const sentences = finding.text
     .split(/(?<=\.) /)
-    .filter((sentence) => !/--agree-recover|concord forget|for good|^Start (?:the|one) /.test(sentence));
+    .filter((sentence) => !/--agree-recover|concord forget|for good|permanently lost|^Start (?:the|one) /.test(sentence));
   return { ...finding, text: sentences.join(" ") };
 }
 

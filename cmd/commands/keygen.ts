@@ -1,8 +1,8 @@
 /** `concord keygen`: writes a new cluster key, or access tokens, to a file that only its owner can read. */
-import { writeFileSync } from "node:fs";
 import { fileError } from "../../lib/core/system-errors.ts";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
 import { createToken } from "../../lib/net/auth/tokens.ts";
+import { createFileDurably } from "../../lib/storage/atomic-file.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure } from "../cli/exit.ts";
 
@@ -29,7 +29,7 @@ export const keygen = createCommand({
       ? `# Access tokens. rw: read and write. ro: read only. metrics: monitoring, no access to data.\nrw ${createToken()}\nro ${createToken()}\nmetrics ${createToken()}\n`
       : `${createClusterKey()}\n`;
     try {
-      writeFileSync(file, text, { mode: 0o600, flag: "wx" });
+      await createFileDurably(file, text);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw filesFailure(fileError(file, error));
       throw new Failure(EXIT.usage, `${file} already exists and was not overwritten`, { cause: error });

@@ -1,6 +1,7 @@
 /** `concord restore`: creates a data folder from a backup or a damaged folder, or restores keys from a backup into a running cluster. */
 import { stat } from "node:fs/promises";
 import { addAbortSignal, Readable } from "node:stream";
+import type { BackupReport } from "../../lib/storage/backup/contents.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "../cli/exit.ts";
@@ -15,6 +16,7 @@ export const restore = createCommand({
   summary: "restores a data folder or keys from a backup",
   details: [
     "Nothing is restored unless the whole backup is intact.",
+    "With only --dry-run, it verifies the file and prints its time, node and number of keys. Exit code 1: it lacks keys, or has a warning.",
     "With --data, the backup is restored into a new or empty folder. A node started on that folder gets a new identity, so it can " +
       "run alongside the original node. It then catches up with its peers, including the deletions made since the backup.",
     "A backup of a partitioned cluster holds all partitions. Restore it into one folder and let new nodes join, or, if it does not " +
@@ -39,12 +41,15 @@ export const restore = createCommand({
     node: { type: "string", valueHint: "http://localhost:8001", description: "Restores into this running node instead of a folder." },
     prefix: { type: "string", valueHint: "user/", description: "With --node: only keys with this prefix." },
     overwrite: { type: "boolean", description: "With --node: also restores keys that have changed since the backup." },
-    "dry-run": { type: "boolean", description: "With --node: counts the keys that would be restored, without writing." },
+    "dry-run": {
+      type: "boolean",
+      description: "Only checks the backup. With --node: counts the keys that would be restored, without writing.",
+    },
     "token-file": CLIENT_FLAGS["token-file"],
     "tls-ca": CLIENT_FLAGS["tls-ca"],
     json: { type: "boolean", description: "Prints the result as JSON." },
   },
-  unless: { data: ["node"] },
+  unless: { data: ["node", "dry-run"] },
   typed: ["data", "share", "node", "prefix", "overwrite"],
   conflicts: [
     ["data", "node"],
@@ -54,6 +59,7 @@ export const restore = createCommand({
     ["data", "dry-run"],
   ],
   examples: [
+    ["concord restore monday.backup --dry-run", "check a backup"],
     ["concord restore monday.backup --data=data/node1", "restore a data folder"],
     ["gzip -dc monday.gz | concord restore - --data=data/node1", "restore from a pipe"],
     ["concord serve --port=8001 --id=node1 --peers=http://localhost:8002", "start a node on that folder"],
@@ -61,7 +67,7 @@ export const restore = createCommand({
     ["concord restore data/node1-damaged --data=data/node1", "rescue the intact keys of a damaged folder"],
   ],
   async run({ file, data, share, node, prefix = "", overwrite, "dry-run": dryRun, json, ...connection }, { stdin, stdout, stderr }) {
-    if (data === "" && node === undefined) throw usageFailure("--data must be the name of a folder");
+    if (data === "" && node === undefined && !dryRun) throw usageFailure("--data must be the name of a folder");
     const isStdin = await namesStream(file, stdin);
     if (isStdin && stdin.isTTY === true)
       throw usageFailure("standard input is a terminal: name a file, or pipe a backup into this command");
@@ -70,7 +76,7 @@ export const restore = createCommand({
       return { file: "standard input", stopping, input: stdin instanceof Readable ? addAbortSignal(stopping, stdin) : stdin };
     };
     if (!isStdin && (await stat(file).catch(() => undefined))?.isDirectory() === true) {
-      if ((node ?? share) !== undefined) throw usageFailure(`${file} is a folder, which can only be rescued whole, with --data`);
+      if ((node ?? share) !== undefined || dryRun) throw usageFailure(`${file} is a folder, which can only be rescued whole, with --data`);
       return rescue(file, data, json, stdout);
     }
     if (node !== undefined) {
@@ -94,18 +100,33 @@ export const restore = createCommand({
       );
     }
     const part = share === undefined ? undefined : readShare(share);
-    const { restoreBackup } = await import("../../lib/storage/backup/restore.ts");
-    const restored = await untilInterrupted(`${data} is unchanged`, (stopping) =>
-      restoreBackup({ ...sourceOf(stopping), folder: data, share: part }).catch((error: unknown) => {
+    const { checkBackup, restoreBackup } = await import("../../lib/storage/backup/restore.ts");
+    const restored = await untilInterrupted(dryRun ? "nothing was written" : `${data} is unchanged`, (stopping) =>
+      (dryRun ? checkBackup : restoreBackup)({ ...sourceOf(stopping), folder: data, share: part }).catch((error: unknown) => {
         throw filesFailure(error);
       }),
     );
-    const { node: from, begun } = restored;
-    const text = `${data}: restored ${share === undefined ? "" : `share ${share} of `}the backup of ${printable(from)} from ${begun.slice(0, 19).replace("T", " ")} UTC\n`;
-    stdout.write(json ? `${JSON.stringify({ ...restored, data })}\n` : text);
-    return EXIT.done;
+    const origin = `${share === undefined ? "" : `share ${share} of `}the backup of ${printable(restored.node)} from ${timeOf(restored)}`;
+    const text = dryRun ? `${file}: ${origin} is intact, with ${keysIn(restored)}` : `${data}: restored ${origin}`;
+    stdout.write(`${json ? JSON.stringify({ ...restored, ...(dryRun ? { dryRun } : { data }) }) : text}\n`);
+    const warnings = warningsOf(restored);
+    for (const warning of warnings) stderr.write(`concord restore: warning: ${printable(warning)}\n`);
+    return dryRun && warnings.length > 0 ? EXIT.needsFix : EXIT.done;
   },
 });
+
+function timeOf({ begun }: BackupReport): string {
+  return `${printable(begun.slice(0, 19).replace("T", " "))} UTC`;
+}
+
+function keysIn({ keys, isTorn }: BackupReport): string {
+  return isTorn ? `about ${counted(keys, "key")} (a restore undoes the catch-up that its node had begun)` : counted(keys, "key");
+}
+
+function warningsOf({ lostKeys, warning }: BackupReport): string[] {
+  const loss = lostKeys === 0 ? [] : [`the backup lacks ${counted(lostKeys, "key")} that its node's disk had lost`];
+  return warning === undefined ? loss : [...loss, `when the backup was made, ${warning}`];
+}
 
 async function rescue(from: string, data: string, json: boolean, stdout: { write(text: string): unknown }): Promise<number> {
   const { rescueFolder } = await import("../../lib/storage/backup/rescue.ts");

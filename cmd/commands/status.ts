@@ -91,7 +91,7 @@ export function primaryRows({ primary, clock }: NodeReport, paint: Paint): strin
   return [
     ["primary", paint(isWell ? "green" : "red", escaped(primarySummary(primary)))],
     ["role", `${role} in term ${term}, with --primary=${escaped(name)} --failover=${failoverMs / 1_000}`],
-    ...(voters === undefined ? [] : voterRows(voters, paint)),
+    ...(voters === undefined ? [] : voterRows(voters, primary, paint)),
     ...(pending === undefined ? [] : [["new voters", paint("yellow", escaped(pendingText(pending)))]]),
     ...differing.map((node) => ["differs", paint("red", escaped(`${node.name || node.address}: ${node.why}`))]),
     ...(startedWithout === undefined ? [] : [["started without", paint("yellow", escaped(`${startedWithout}, the last primary`))]]),
@@ -99,11 +99,11 @@ export function primaryRows({ primary, clock }: NodeReport, paint: Paint): strin
   ];
 }
 
-function voterRows(voters: VotersReport, paint: Paint): string[][] {
+function voterRows(voters: VotersReport, report: NonNullable<NodeReport["primary"]>, paint: Paint): string[][] {
   const colour = voters.spare > 0 ? "green" : voters.spare === 0 ? "yellow" : "red";
   return [
     ["voters", escaped(voterStates(voters.members))],
-    ["majority", paint(colour, votersSummary(voters))],
+    ["majority", paint(colour, votersSummary(voters, report))],
     ...(voters.strangers ?? []).map((stranger) => ["ignored", paint("red", escaped(strangerText(stranger)))]),
     ...(voters.hasOneHistory !== false ? [] : [["late merges", paint("yellow", NO_HISTORY_YET)]]),
     ...(voters.discardedWrites ? [["discarded", `${voters.discardedWrites} of this node's writes, which no majority had confirmed`]] : []),

@@ -4,8 +4,14 @@
 #   sh rescue.sh FOLDER
 #
 # The old files go to FOLDER/damaged. A node refuses a folder that holds only that, so an early start cannot serve an empty store.
+# If this script is interrupted, run it again.
 set -e
 folder=${1:?name the data folder}
-mkdir "$folder/damaged"
-find "$folder/" -mindepth 1 -maxdepth 1 ! -name damaged ! -name lost+found -exec mv {} "$folder/damaged/" \;
+if [ ! -d "$folder/damaged" ]; then
+  mkdir -p "$folder/damaged.part"
+  # Without its marker, no node starts on the files that are left.
+  if [ -e "$folder/concord-format.json" ]; then mv "$folder/concord-format.json" "$folder/damaged.part/"; fi
+  find "$folder/" -mindepth 1 -maxdepth 1 ! -name damaged.part ! -name lost+found -exec mv {} "$folder/damaged.part/" \;
+  mv "$folder/damaged.part" "$folder/damaged"
+fi
 ${CONCORD:-concord} restore "$folder/damaged" --data="$folder"

@@ -345,9 +345,11 @@ function createCore(resources: Resources, options: NodeOptions) {
 
 function watchCompleteness({ data, dropped, log, parts, modes }: Resources, { replica, primary }: Node, { folder, voters }: NodeOptions) {
   const filling = createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log), modes.ring?.ringShareOf(replica));
-  const guard = voters?.length === 0 && data.ring === undefined ? guardDroppedVoters(replica.membership, dropped, log) : undefined;
+  const isRing = data.ring !== undefined;
+  const guard = voters?.length === 0 && !isRing ? guardDroppedVoters(replica.membership, dropped, log) : undefined;
   const isDiscovering = (): boolean => parts.isDiscovering;
-  return { filling, guard, completeness: new Completeness({ replica, filling, primary, isDiscovering, whyDropped: guard?.whyRefused }) };
+  const completeness = new Completeness({ replica, isRing, filling, primary, isDiscovering, whyDropped: guard?.whyRefused });
+  return { filling, guard, completeness };
 }
 
 function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }: NodeOptions): BrowsersOptions {

@@ -4,8 +4,9 @@
  * A new, large file has a hidden temporary name that ends with the writer's process id, so the next writer can remove what a killed process
  * left behind. A small file that is replaced always has the same temporary name.
  */
+import { randomUUID } from "node:crypto";
 import { renameSync, writeFileSync } from "node:fs";
-import { open, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
+import { link, open, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { fileError } from "../core/system-errors.ts";
@@ -28,6 +29,20 @@ export async function replaceFileDurably(path: string, text: string, draft = `${
   await writeFile(draft, text, { mode: FILE_MODE });
   await syncFile(draft);
   await rename(draft, path);
+  await syncFolder(dirname(path));
+}
+
+/** Creates a small file, whole or not at all. Rejects with the error of the file system, which is EEXIST if the file exists. */
+export async function createFileDurably(path: string, text: string): Promise<void> {
+  const draft = join(dirname(path), `${draftsOf(path)}${randomUUID()}`);
+  const write = (to: string): Promise<void> => writeFile(to, text, { mode: FILE_MODE, flag: "wx", flush: true });
+  try {
+    await write(draft);
+    // Unlike a rename, a link never replaces a file. Some file systems have no links.
+    await link(draft, path).catch(() => write(path));
+  } finally {
+    await rm(draft, { force: true });
+  }
   await syncFolder(dirname(path));
 }
 

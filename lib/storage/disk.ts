@@ -108,7 +108,7 @@ function watchFiles(folder: string): DiskStorage["whyGone"] {
 
 function damagedWal(folder: string, path: string, detail: string): ConcordError {
   const message =
-    `the data in ${folder} is damaged (its write-ahead log ${detail}): replace ${path} with an empty file and start again. Writes that were only in the log ` +
+    `the data in ${folder} is damaged (its write-ahead log ${detail}): replace ${path} with an empty file and start again, but copy the folder first. Writes that were only in the log ` +
     `are lost on this node, and are recovered from peers that have them. Without peers, ${recoveryAdvice(folder)}`;
   return new ConcordError("damaged", message);
 }

@@ -7,7 +7,7 @@
  *
  * LMDB's locks keep other processes out (lmdb/lmdb.ts), but do not detect a second opening in this process.
  */
-import { open, readdir, readFile, realpath, rename, stat } from "node:fs/promises";
+import { open, readdir, readFile, realpath, rename, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { replaceFileDurably } from "./atomic-file.ts";
@@ -43,6 +43,9 @@ export const MARKER_FILE = "concord-format.json";
 export const PREFIXES_FILE = "concord-agreed.json";
 /** A backup with only the agreed keys. The node loads them when it starts, and then removes the file. */
 export const RESTORED_AGREED_FILE = "concord-agreed.backup";
+
+/** The subfolder in which a restore or a rescue works (backup/new-folder.ts). */
+export const UNFINISHED = ".concord-restore";
 
 const MARKER_NAME = "concord storage";
 const MARKER_DRAFT = ".concord-format.json";
@@ -151,6 +154,7 @@ async function makeFolder(folder: string): Promise<void> {
 /** Returns the format, or undefined if the folder is empty or its creation was interrupted. */
 async function checkMarker(path: string): Promise<number | undefined> {
   const names = await readdir(path);
+  if (names.includes(UNFINISHED)) await checkRestored(path, names);
   if (names.includes(MARKER_FILE)) return readMarker(path, await readFile(join(path, MARKER_FILE), "utf8"));
   const foreign = names.find((name) => !HARMLESS.test(name));
   if (foreign !== undefined && !names.includes(MARKER_DRAFT)) {
@@ -161,6 +165,13 @@ async function checkMarker(path: string): Promise<number | undefined> {
   }
   await draftMarker(path);
   return undefined;
+}
+
+/** A restore moves the marker last. Before that, the node would serve an empty store, or a part of one. */
+async function checkRestored(path: string, names: readonly string[]): Promise<void> {
+  if (names.includes(MARKER_FILE)) return rm(join(path, UNFINISHED), { recursive: true, force: true });
+  const cure = "let it finish, or run the same concord restore again. To start without its data, name another folder";
+  throw new ConcordError("foreign", `a restore into ${path} is running or was interrupted: ${cure}`);
 }
 
 export function readMarker(path: string, text: string): number {

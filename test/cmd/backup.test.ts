@@ -7,6 +7,7 @@ import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
 import { del } from "../../cmd/commands/keys/kv.ts";
 import { restore } from "../../cmd/commands/restore.ts";
+import { HISTORY } from "../../lib/core/data/layout.ts";
 import { PieceWriter } from "../../lib/storage/backup/backup-format.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { serveDuring } from "../support/ports.ts";
@@ -33,6 +34,10 @@ test("a backup can be restored into a new folder with a new identity, and into a
   const taken = await runCommand(backup, [file, at, "--json"]);
   t.like(JSON.parse(taken.stdout), { file, node: "n1" });
   t.like(await runCommand(backup, [file, at]), { exitCode: 2, failure: `${file} already exists: name a new file` });
+  t.regex(
+    (await runCommand(restore, [file, "--dry-run"])).stdout,
+    /file: the backup of n1 from [\d-]+ [\d:]+ UTC is intact, with 3 keys\n$/,
+  );
   t.is((await runCommand(restore, [file, `--data=${data}`])).exitCode, 0);
   const other = await startTestNode(t, { name: "n2", folder: data });
   t.deepEqual([other.kv.hash(), other.kv.status().keys], [node.kv.hash(), 3]);
@@ -61,6 +66,22 @@ test("a backup can be restored into a new folder with a new identity, and into a
   t.regex((await runCommand(restore, [lines, at])).failure, /it is an export; load it with concord import$/);
   const memory = await startTestNode(t);
   t.regex((await runCommand(compact, [`--node=${memory.url}`])).failure, /keeps its data in memory: there is no file to compact$/);
+});
+
+test("a check counts a collection as one key, and fails for a truncated file or a voter without a point", async (t) => {
+  const file = join(await temporaryFolder(t), "file");
+  const node = await startTestNode(t, { name: "n1" });
+  for (const line of ["SET a 1", "SADD s 1 2 3", "RPUSH l 1 2"]) await node.command(line);
+  await runCommand(backup, [file, `--node=${node.url}`]);
+  const check = (stdin: Uint8Array) => runCommand(restore, ["-", "--dry-run", "--json"], { stdin });
+  const bytes = await readFile(file);
+  t.like(JSON.parse((await check(bytes)).stdout), { node: "n1", keys: 3, lostKeys: 0, dryRun: true });
+  t.is((await check(bytes.subarray(0, -1))).exitCode, 4);
+  const writer = new PieceWriter();
+  const about = writer.about({ node: "n1", begun: "2026-01-02T00:00:00.000Z", format: 3 });
+  const mixture = await check(Buffer.concat([about, await writer.rows([{ key: HISTORY, value: Buffer.from("history1") }]), writer.end()]));
+  t.is(mixture.exitCode, 1);
+  t.regex(mixture.stdout, /warning: .* may hold parts of different states/);
 });
 
 test("an incomplete backup leaves no file and reports the reason", async (t) => {

@@ -33,7 +33,7 @@ async function startSource(t: ExecutionContext, options: Partial<ServeOptions> =
 
 async function takeBackup(t: ExecutionContext, { url }: TestNode) {
   const folder = await temporaryFolder(t);
-  return { ...(await runCommand(backup, [join(folder, "file"), `--node=${url}`])), files: await readdir(folder) };
+  return { ...(await runCommand(backup, [join(folder, "file"), `--node=${url}`])), files: await readdir(folder), folder };
 }
 
 /** The values of the header on the routes that stand for all keys. */
@@ -117,6 +117,9 @@ test("a node that has lost a key marks its listings, and its backup says so", as
   const taken = await takeBackup(t, node);
   t.like(taken, { exitCode: 1, files: ["file"] });
   t.regex(taken.failure, /lacks 1 key that the disk has lost/);
+  const checked = await runCommand(restore, [join(taken.folder, "file"), "--dry-run"]);
+  t.is(checked.exitCode, 1);
+  t.regex(checked.stdout, /with 2 keys\n.*lacks 1 key/);
 });
 
 test("a filling node sends nothing to a base peer or a broker until it is filled", async (t) => {

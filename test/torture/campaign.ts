@@ -5,6 +5,7 @@
 import { writeFile } from "node:fs/promises";
 import { withTeardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
+import { BackupChecks, witnessOwnWrites } from "./backup-checks.ts";
 import { agreedContents, contentsAt, startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { startClients, type ClientsOptions } from "./clients.ts";
 import { faultOf, type FaultKind } from "./faults.ts";
@@ -67,6 +68,8 @@ async function playRound(
 ): Promise<string[]> {
   const ledger = new RecordingLedger();
   const clients = startClients({ urls: cluster.urls, ledger, seed: `${name} ${first}`, prefix: `${name}${first}/`, ...pace });
+  const witness = witnessOwnWrites(cluster.urls, `witness-${name}${first}-`);
+  const backups = new BackupChecks(() => cluster.urls, `${name} ${first}`, witness.expect);
   const played: string[] = [];
   try {
     for (let seed = first; seed < end && ledger.broken.length === 0; seed++) {
@@ -78,8 +81,9 @@ async function playRound(
       figures.faults++;
     }
   } finally {
-    await clients.stop();
+    await Promise.all([clients.stop(), witness.stop(), backups.stop().then(log)]);
   }
+  ledger.broken.push(...backups.broken);
   if (ledger.broken.length === 0) {
     for (const proxy of cluster.proxies) proxy.end();
     const contents = await agreedContents(cluster, ledger.keys());

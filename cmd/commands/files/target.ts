@@ -6,6 +6,7 @@ import { createReadStream, fstatSync, type Stats } from "node:fs";
 import { open, readlink, realpath, rename, rm, stat, writeFile, type FileHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { fileError } from "../../../lib/core/system-errors.ts";
+import { syncFolder } from "../../../lib/storage/fsync.ts";
 import { EXIT, Failure, filesFailure } from "../../cli/exit.ts";
 import { writeAll, type Output } from "../../cli/terminal.ts";
 
@@ -60,6 +61,7 @@ export async function toFile(file: string): Promise<Target> {
     async finish() {
       if (path !== undefined) await putInPlace(handle, draft, path, existing).catch(fail);
       await discard();
+      if (path !== undefined) await syncFolder(dirname(path)).catch(fail);
     },
     discard,
   };
@@ -69,7 +71,8 @@ export async function toFile(file: string): Promise<Target> {
 async function putInPlace(handle: FileHandle, draft: string, path: string, existing: Stats | undefined): Promise<void> {
   await handle.sync();
   if (existing === undefined) return rename(draft, path);
-  const overwrite = () => writeFile(path, createReadStream(draft), { flush: true });
+  // After a crash in the middle, the draft has the whole export.
+  const overwrite = () => syncFolder(dirname(path)).then(() => writeFile(path, createReadStream(draft), { flush: true }));
   const replace = async (): Promise<void> => {
     await handle.chown(existing.uid, existing.gid);
     await handle.chmod(existing.mode & 0o7777);

@@ -6,7 +6,6 @@
 import type { Primary } from "../../core/interface/primary.ts";
 import type { Incompleteness } from "../../core/interface/status.ts";
 import { strangerText } from "../../core/interface/voters.ts";
-import { ringOf } from "../ring/ring.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Filling } from "./filling.ts";
 
@@ -49,6 +48,7 @@ const FETCHING = REASONS.filter((reason) => EFFECTS[reason].reads === "fetch");
 
 export interface CompletenessDeps {
   readonly replica: Replica;
+  readonly isRing: boolean;
   /** Undefined for a node that has started with its share. */
   readonly filling: Filling | undefined;
   readonly primary?: Pick<Primary, "status" | "whyCutOff"> | undefined;
@@ -59,11 +59,9 @@ export interface CompletenessDeps {
 
 export class Completeness {
   readonly #deps: CompletenessDeps;
-  readonly #isRing: boolean;
 
   constructor(deps: CompletenessDeps) {
     this.#deps = deps;
-    this.#isRing = ringOf(deps.replica) !== undefined;
   }
 
   /** All reasons that apply now. */
@@ -86,16 +84,16 @@ export class Completeness {
   }
 
   #check(reason: Reason): string | undefined {
-    const { replica, filling, isDiscovering, whyDropped } = this.#deps;
+    const { replica, isRing, filling, isDiscovering, whyDropped } = this.#deps;
     switch (reason) {
       case "dropped-voters":
         return whyDropped?.();
       case "discovering":
         return isDiscovering?.() === true ? "this node is still looking for its peers" : undefined;
       case "filling":
-        return this.#isRing ? undefined : filling?.why;
+        return isRing ? undefined : filling?.why;
       case "filling-share":
-        return this.#isRing ? filling?.why : undefined;
+        return isRing ? filling?.why : undefined;
       case "unconfirmed":
         return filling?.state === "unknown" ? whyUnconfirmed(replica) : undefined;
       case "awaiting-peers":

@@ -431,3 +431,11 @@ function lastExpiryOf(siblings: Siblings): number {
   if (!additions.every((sibling) => isExpired(sibling, Infinity))) return 0;
   return additions.reduce((last, { expiresAtMs }) => Math.max(last, expiresAtMs), 0);
 }
+
+/** `DerivedRows.keyCountOffset`, from the row of the totals alone. */
+export function keyCountOffsetIn(totals: Uint8Array): number {
+  const reader = new ByteReader(totals);
+  reader.fixedChars(16);
+  const entries = reader.varint(Number.MAX_SAFE_INTEGER);
+  return reader.varint(Number.MAX_SAFE_INTEGER) - entries;
+}

@@ -6,7 +6,7 @@ import { assert } from "../errors.ts";
 
 const ADVICE =
   "The node has stopped before it stored or sent the result. This is a bug: please report it with the log. " +
-  "Start the node again. If it stops again, and the others serve without it, give it an empty folder";
+  "Start the node again. If it stops again, and the others serve without it, move its folder away and keep it";
 
 export function invariant(condition: unknown, rule: string): asserts condition {
   if (!condition) assert(false, `${rule}. ${ADVICE}`);

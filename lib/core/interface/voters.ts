@@ -73,7 +73,9 @@ export interface Stranger {
 }
 
 export function strangerText({ name, address, why }: Stranger): string {
-  const cure = "Stop the node whose data is outdated, and start it with an empty folder. If the address is wrong, correct it";
+  const cure =
+    "Each may hold writes that the other lacks. Run concord backup on the node whose data you give up, and then stop it, " +
+    "move its folder away and start it again. If the address is wrong, correct it";
   return `${name} at ${address} is ignored, because ${why}. ${cure}`;
 }
 

@@ -5,9 +5,10 @@
  * replaced atomically, so a running node never reads a partial file.
  */
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileError } from "../../core/system-errors.ts";
 import { replaceFile } from "../../storage/atomic-file.ts";
+import { syncFolder } from "../../storage/fsync.ts";
 import { makeFolders } from "../../storage/make-folders.ts";
 import { createCa, createCertificate, validFor, type CertificateTexts } from "./certificates.ts";
 import { invalid, readTextFile } from "./secret-file.ts";
@@ -49,13 +50,13 @@ export async function fillCertificateFolder(
     const caKey = join(folder, "ca.key");
     const isNew = !existsSync(ca) && !existsSync(caKey);
     const texts = isNew ? await createCa(validFor(CA_DAYS, nowMs)) : readCa(ca, caKey);
-    if (isNew) writePair(ca, caKey, texts);
+    if (isNew) await writePair(ca, caKey, texts);
     const certificates: CertificateFiles[] = [];
     for (const names of hosts) {
       const host = names[0]!;
       const name = fileName ?? host.replaceAll(":", "_");
       const files = { host, cert: join(folder, `${name}.crt`), key: join(folder, `${name}.key`) };
-      writePair(files.cert, files.key, await createCertificate(texts, names, validFor(days, nowMs)));
+      await writePair(files.cert, files.key, await createCertificate(texts, names, validFor(days, nowMs)));
       certificates.push(files);
     }
     return { ca, caKey, isNew, certificates };
@@ -67,12 +68,14 @@ export async function fillCertificateFolder(
 
 function readCa(ca: string, caKey: string): CertificateTexts {
   for (const path of [ca, caKey]) {
-    if (!existsSync(path)) throw invalid(`${path} is missing, but the CA's other file exists: restore it, or use another folder`);
+    if (!existsSync(path))
+      throw invalid(`${path} is missing, but the CA's other file exists: restore it, or repeat the command with another folder`);
   }
   return { cert: readTextFile(ca, "the CA's certificate", "anybody"), key: readTextFile(caKey, "the CA's key", "owner") };
 }
 
-function writePair(cert: string, key: string, texts: CertificateTexts): void {
+async function writePair(cert: string, key: string, texts: CertificateTexts): Promise<void> {
   replaceFile(key, texts.key, { flush: true });
   replaceFile(cert, texts.cert, { mode: 0o644, flush: true });
+  await syncFolder(dirname(cert));
 }

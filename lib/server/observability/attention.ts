@@ -65,7 +65,7 @@ export function keptText({ peer, kept }: Pick<RepairReceipt, "peer" | "kept">): 
   const values = kept === 1 ? "1 value" : `${kept} values`;
   return (
     `${peer} no longer holds ${values} that it has seen, and has no record of deleting them, so this node keeps them. ` +
-    `If the peer lost them, stop it, delete its data folder and restart it: it will copy the data from its peers. ` +
+    `If the peer lost them, back it up, stop it, move its data folder away and restart it: it will copy the data from its peers. ` +
     `If they should be removed, run: concord repair --peer=${peer} --accept-removals`
   );
 }

@@ -15,9 +15,9 @@ interface Readiness extends Pick<Filling, "onEvent" | "onTick"> {
 /** Call this at each start. It checks the first moment at which the node is ready and sees other data. */
 export function watchReadiness(world: World, name: string, replica: Replica, mark: FillingMark): Readiness {
   const filling = createFilling(replica, mark, ringShareOf(replica));
-  const completeness = new Completeness({ replica, filling });
-  if (filling === undefined && !mark.isSet) return { completeness, onEvent: () => undefined, onTick: () => undefined };
   const ring = ringOf(replica);
+  const completeness = new Completeness({ replica, isRing: ring !== undefined, filling });
+  if (filling === undefined && !mark.isSet) return { completeness, onEvent: () => undefined, onTick: () => undefined };
   // A ring's backup comes from the other nodes.
   const claimsNothing = (): boolean =>
     completeness.causesOf("ready", "no").length > 0 && (ring !== undefined || completeness.causesOf("backup", "refused").length > 0);

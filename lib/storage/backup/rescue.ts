@@ -36,7 +36,8 @@ import { MARKS, readMark } from "../wal/checkpoint-mark.ts";
 import { unappliedRecords } from "../wal/unmarked.ts";
 import { WAL_FILE, walFile } from "../wal/wal-file.ts";
 import { findWalRecords } from "../wal/wal-record.ts";
-import { createFolder, DAMAGED, writeRows } from "./restore.ts";
+import { checkSpace, createFolder, DAMAGED } from "./new-folder.ts";
+import { writeRows } from "./restore.ts";
 
 export interface RescueOptions {
   /** The damaged folder. */
@@ -73,7 +74,8 @@ export async function rescueFolder(options: RescueOptions): Promise<Rescued> {
   const before = await changedAt(from);
   const { size } = await stat(join(from, DATA_FILE));
   const rescued: Rescued = { values: 0, lost: new Set(), warnings: new Set() };
-  await createFolder(folder, size, async (unfinished) => {
+  await createFolder(folder, async (unfinished) => {
+    checkSpace(folder, size);
     const isWhole = await copyRows(options, unfinished);
     const storage = await openLmdbStorage({ folder: unfinished });
     // The file has just been written.

@@ -47,7 +47,7 @@ function describePrimary(cluster: Cluster): string {
   const voters = votersInEffect(report);
   const refusing = cluster.nodes.filter(({ status }) => status?.primary?.whyCutOff !== undefined).map(nameOf);
   const refusal = `${listed(refusing)} ${refusing.length === 1 ? "refuses" : "refuse"} requests.`;
-  return [report.whyCutOff === undefined && primarySummary(report), voters && votersSummary(voters), refusing.length > 0 && refusal]
+  return [report.whyCutOff === undefined && primarySummary(report), voters && votersSummary(voters, report), refusing.length > 0 && refusal]
     .filter(Boolean)
     .join(" ");
 }

@@ -6,13 +6,14 @@ import { pendingText, troubleOf, votersSummary } from "./voters.ts";
 const STATES = { counts: ["ok", "counts"], joining: ["warn", "catching up"], down: ["bad", "out of reach"] };
 
 export function VotersCard({ cluster }: { readonly cluster: Cluster }) {
-  const voters = primaryReportOf(cluster)?.voters;
-  if (voters === undefined) return null;
+  const report = primaryReportOf(cluster);
+  if (report?.voters === undefined) return null;
+  const { voters } = report;
   const { isInEffect, members, spare, pending } = voters;
   return (
     <section class="card wide-card" aria-label="Voters">
       <h2>Voters</h2>
-      {isInEffect && <p class={spare > 0 ? "ok" : spare === 0 ? "warn" : "bad"}>{votersSummary(voters)}</p>}
+      {isInEffect && <p class={spare > 0 ? "ok" : spare === 0 ? "warn" : "bad"}>{votersSummary(voters, report)}</p>}
       {pending !== undefined && <p class="warn">{pendingText(pending)}</p>}
       {isInEffect && (
         <table>

@@ -22,10 +22,11 @@ export function isUpToDate({ state, behind, isFull }: VoterStatus): boolean {
   return state === "counts" && behind === undefined && isFull !== true;
 }
 
-export function votersSummary({ members, needed, spare }: VotersReport): string {
+export function votersSummary({ members, needed, spare }: VotersReport, { whyCutOff }: Pick<PrimaryReport, "whyCutOff">): string {
   const fit = members.filter(isUpToDate).length;
   const count = `${fit} of ${members.length} voters ${fit === 1 ? "is" : "are"} reachable and up to date`;
   if (fit < needed) return `${count}, but a majority needs ${needed}.`;
+  if (whyCutOff !== undefined) return `${count}, but there is no primary in reach.`;
   return `${count}, so ${spare === 0 ? "no" : spare} more may fail.`;
 }
 
@@ -47,8 +48,10 @@ export function pendingText({ names, why }: NonNullable<VotersReport["pending"]>
 /** `report`: that of the primary, if there is one. */
 export function voterFindings(cluster: Cluster, report: PrimaryReport): Finding[] {
   const voters = votersInEffect(report);
-  const ofList = voters === undefined ? [] : [...fullVoters(voters), ...marginFindings(voters), ...lateMerges(voters)];
-  return [...cutOffNodes(cluster), ...strangers(report), ...ofList, ...pendingLists(cluster, report)];
+  const stopped = voters === undefined ? [] : standstill(cluster, voters);
+  const margin = voters === undefined || report.whyCutOff !== undefined ? [] : marginFindings(voters);
+  const ofList = voters === undefined ? [] : [...fullVoters(voters), ...margin, ...lateMerges(voters)];
+  return [...(stopped.length > 0 ? stopped : cutOffNodes(cluster)), ...strangers(report), ...ofList, ...pendingLists(cluster, report)];
 }
 
 export const NO_HISTORY_YET = "One history begins when all members run 0.7.0 or later with --voters, and hold the same data.";
@@ -71,13 +74,20 @@ function fullVoters({ members }: VotersReport): Finding[] {
   return members.flatMap(({ name, isFull }) => (isFull === true ? { what: `The disk of ${name} is full`, isBad: true, text } : []));
 }
 
+/** If a majority of the voters refuses requests, none serves on the other side of a split. */
+function standstill({ nodes }: Cluster, { members, needed }: VotersReport): Finding[] {
+  const reasons = members.flatMap(({ name }) => nodes.find((node) => node.name === name && node.status)?.status?.primary?.whyCutOff ?? []);
+  return reasons.length < needed ? [] : [{ what: "The cluster has stopped", isBad: true, text: sentence(reasons[0]!) }];
+}
+
 function cutOffNodes({ nodes }: Cluster): Finding[] {
   return nodes.flatMap((node) => {
     const report = node.status?.primary;
     if (report?.whyCutOff === undefined) return [];
     const remedy =
       " The others may still serve, so keep this node's --voters as it is. " +
-      "Check on their machines whether they run. Restore the network, or start those that have stopped.";
+      "Check on their machines whether they run. Restore the network, or start those that have stopped. " +
+      'Only if you have seen that their machines are gone, follow "The majority is permanently lost" in the manual (operating-voters.md).';
     const text = sentence(report.whyCutOff) + (votersInEffect(report) === undefined ? "" : remedy);
     return { what: `${nameOf(node)} refuses requests`, isBad: true, text };
   });

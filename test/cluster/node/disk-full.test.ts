@@ -99,8 +99,8 @@ test("a first copy that has refused entries is not ready until it has them", asy
     return events.flatMap((event) => (event.kind === "repair-ended" ? event.receipt : [])).at(-1);
   };
   t.like(await receiptAfterTicks(3), { result: "differs", refused: 1 });
-  t.regex(filling.notReady() ?? "ready", /still copying/);
+  t.regex(filling.why ?? "ready", /still copying/);
   storage.freeBytes = 1_000_000;
   t.like(await receiptAfterTicks(20), { result: "joined", refused: 0 });
-  t.is(filling.notReady(), undefined);
+  t.is(filling.why, undefined);
 });

@@ -2,7 +2,7 @@
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { restoreBackup } from "../../../lib/storage/backup/restore.ts";
+import { checkBackup, restoreBackup } from "../../../lib/storage/backup/restore.ts";
 import { MARKER_FILE } from "../../../lib/storage/folder.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
@@ -21,6 +21,7 @@ async function download(t: ExecutionContext, { url }: TestNode): Promise<string>
 test("a backup through one node restores the whole cluster, into one folder or in shares", async (t) => {
   const nodes = await startRing(t, 3, () => ({ copies: 1 }));
   await writeAtHolders(nodes, keysUpTo(60), "1");
+  t.like(await checkBackup({ file: await download(t, nodes[0]!), stopping }), { keys: 60 });
   // These partitions need several parts.
   await writeAtHolders(nodes, keysUpTo(24), `"${"x".repeat(400_000)}"`);
   await writeAtHolders(nodes, ["key7"], undefined);

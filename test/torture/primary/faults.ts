@@ -22,6 +22,8 @@ export interface Scene {
 
 export interface Fault {
   readonly what: string;
+  /** A backup of the victim is taken before the fault ends, besides the random ones. */
+  readonly isBackedUp?: boolean;
   /** The clients of the other nodes must not see any error. */
   readonly isUnnoticed?: boolean;
   /** The promise does not apply if the nodes report that this fault led to two primaries. */
@@ -169,6 +171,7 @@ export const SLOW_LINK: Fault = {
 /** Needs `mountSmallDisk`. */
 export const FULL_DISK: Fault = {
   what: "out of disk space",
+  isBackedUp: true,
   movesRole: true,
   async begin({ victim }) {
     const filler = join(diskOf(victim), "filler");

@@ -1,10 +1,11 @@
 /** One round of the campaign: clients use a new cluster while one fault follows another. Then their histories are checked. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../lib/sim/prng.ts";
-import { primaryOf, sameHash } from "../../support/process-clusters.ts";
+import { pairs, primaryOf, putAll, sameHash } from "../../support/process-clusters.ts";
 import type { Teardown } from "../../support/teardown.ts";
 import type { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";
+import { BackupChecks, FIRST_ITEMS, whatIsMissing, witnessOrder, type Expectation } from "../backup-checks.ts";
 import type { Log } from "../seeds.ts";
 import type { Site } from "../site.ts";
 import { settled } from "./cluster.ts";
@@ -47,6 +48,7 @@ export async function playRound(t: Teardown, round: Round, log: Log): Promise<Ro
   // Nodes that start slowly may each begin alone.
   const splitsAtStart = await splitsIn(nodes);
   if (splitsAtStart.length > 0) log("there were two primaries at the start, before any client");
+  const backups = await startBackups(t, round);
   const clients = new Workload(nodes, seed, round);
   t.teardown(() => clients.stop());
   const broken: string[] = [];
@@ -57,7 +59,7 @@ export async function playRound(t: Teardown, round: Round, log: Log): Promise<Ro
     const primary = await settled(nodes);
     const victim = fault.hitsFollower === true ? prng.pick(nodes.filter((node) => node !== primary)) : primary;
     const scene = { site, primary, victim, others: nodes.filter((node) => node !== victim), prng, log };
-    const { pauseMs, errors, problems } = await inject(fault, scene, clients, prng.between(...round.faultMs));
+    const { pauseMs, errors, problems } = await inject(fault, scene, { clients, backups }, prng.between(...round.faultMs));
     const what = `${victim === primary ? "the primary" : "the follower"} ${victim.name} ${fault.what}`;
     log(`${what}: the clients of the others waited ${Math.round(pauseMs)} ms`);
     impacts.push({ what: `${victim === primary ? "the primary" : "a follower"} ${fault.what}`, pauseMs, errors });
@@ -65,6 +67,8 @@ export async function playRound(t: Teardown, round: Round, log: Log): Promise<Ro
   }
   await serve(clients, nodes);
   await clients.stop();
+  log(await backups.stop());
+  broken.push(...backups.checks.broken);
   await sameHash(nodes);
   const wasSplit = await hasSplitSince(splitsAtStart, nodes);
   broken.push(...(await clients.findLosses()));
@@ -72,6 +76,21 @@ export async function playRound(t: Teardown, round: Round, log: Log): Promise<Ro
   if (wasSplit && !maySplit) broken.push("the nodes report two primaries");
   const findings = wasSplit && maySplit ? NO_FINDINGS : clients.judge();
   return { broken: [...broken, ...findings.contradictions], counts: clients.counts, wasSplit, findings, impacts };
+}
+
+/** Every backup has the keys from before the faults. With voters, it also restores to a state that a primary has had. */
+async function startBackups(t: Teardown, { nodes, seed, isStrict }: Round) {
+  const urls = nodes.map(({ url }) => url);
+  const fixed = pairs("fixed-", 50);
+  await putAll(await settled(nodes), [...fixed, ...FIRST_ITEMS.map((key) => ({ key, value: 1 }))]);
+  await sameHash(nodes);
+  const witness = isStrict === true ? witnessOrder(urls) : undefined;
+  const wanted = fixed.map(({ key }) => key);
+  const expect: Expectation = (url) => (keys) => whatIsMissing(wanted, keys) ?? witness?.expect(url)(keys);
+  const checks = new BackupChecks(() => urls, `primary ${seed}`, expect);
+  const stop = async (): Promise<string> => (await Promise.all([checks.stop(), witness?.stop()]))[0];
+  t.teardown(stop);
+  return { checks, stop };
 }
 
 export function failedOutcome(error: unknown): RoundOutcome {
@@ -90,7 +109,7 @@ export function report({ broken, counts, wasSplit, findings }: RoundOutcome, nod
 async function inject(
   fault: Fault,
   scene: Scene,
-  clients: Workload,
+  { clients, backups }: { readonly clients: Workload; readonly backups: Awaited<ReturnType<typeof startBackups>> },
   faultMs: number,
 ): Promise<Omit<Impact, "what"> & { problems: string[] }> {
   const { primary, victim, others } = scene;
@@ -106,6 +125,7 @@ async function inject(
     if (fault.movesRole === true && victim === primary) successor = await primaryOf(others);
     if (fault.keepsRole === true) await serve(clients, [primary]);
     else await serve(clients, fault.splits === true ? nodes : others);
+    if (fault.isBackedUp === true) await backups.checks.takeAt(victim.url);
   } finally {
     await endFault();
   }

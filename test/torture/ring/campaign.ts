@@ -5,10 +5,11 @@
 import type { NodePlan } from "../../../cmd/commands/up/plan.ts";
 import { Prng } from "../../../lib/sim/prng.ts";
 import { withTeardown } from "../../support/teardown.ts";
+import { BackupChecks, whatIsMissing } from "../backup-checks.ts";
 import { tryRequest } from "../clients.ts";
 import { playSeeds, type Seeds } from "../seeds.ts";
 import { COPIES, TortureRing, type Status } from "./cluster.ts";
-import { RingLoad } from "./load.ts";
+import { FIXED, RingLoad } from "./load.ts";
 import { SITUATIONS } from "./situations.ts";
 
 export interface RingSize {
@@ -30,6 +31,7 @@ export async function run(seeds: Seeds, size = FULL) {
   const broken = await withTeardown(async (t) => {
     const ring = await TortureRing.start(t, size.nodes, count);
     const pairs = load.seed(size.keys);
+    const fixed = pairs.flatMap(({ key }) => (key.startsWith(FIXED) ? key : []));
     for (let at = 0; at < pairs.length; at += BULK_KEYS) {
       const body = JSON.stringify(pairs.slice(at, at + BULK_KEYS));
       await ring.until(
@@ -43,13 +45,16 @@ export async function run(seeds: Seeds, size = FULL) {
       const [what, play] = SITUATIONS[(seed - 1) % SITUATIONS.length]!;
       const prng = new Prng(`ring ${seed}`);
       log(`seed ${seed}, ${ring.members.length} nodes: ${what}`);
-      const stopClients = load.start(() => ring.members.map(({ url }) => url), `ring ${seed}`, size.thinkMs);
+      const urls = () => ring.members.map(({ url }) => url);
+      const stopClients = load.start(urls, `ring ${seed}`, size.thinkMs);
+      const backups = new BackupChecks(urls, `ring ${seed}`, () => (keys) => whatIsMissing(fixed, keys));
       try {
         await play(ring, shuffled(ring.members, prng), prng);
         await ring.settle();
       } finally {
-        await stopClients();
+        await Promise.all([stopClients(), backups.stop().then(log)]);
       }
+      load.broken.push(...backups.broken);
       await check(ring, load, siblings);
       situations++;
       return load.broken.slice(0, 20);

@@ -47,14 +47,28 @@ function voterStatusOf(name: string, view: VotersView): VoterStatus {
   return { name, state: counts ? "counts" : "joining", ...(behind !== undefined && { behind }), ...(isFull && { isFull }) };
 }
 
-export function whyNoPrimary({ ownName, isInDoubt, reached }: VotersView): string {
+export function whyNoPrimary(view: VotersView): string {
+  const { ownName, isInDoubt, reached } = view;
   const why = "this node reaches a majority of the voters, but no primary";
   const doubting = isInDoubt ? ownName : reached.find(({ copy }) => copy?.doubt !== undefined)?.member.name;
-  return doubting === undefined ? why : `${why}: ${doubting} may have lost its last write, so the election needs the other voters too`;
+  if (doubting === undefined)
+    return `${why}. Check that all voters reach each other, and that a sync of their disks takes less than --failover`;
+  return `${why}: ${doubting} may have lost its last write, so the election needs the other voters too${wayOut(votersStatusOf(view))}`;
+}
+
+/** All voters together can always elect, and an empty one counts for that. A minority gets no such advice: it may only be cut off. */
+function wayOut({ members, needed }: VotersStatus): string {
+  const down = members.flatMap(({ name, state }) => (state === "down" ? name : []));
+  if (down.length === 0 || members.length - down.length < needed) return "";
+  return (
+    `. Start ${down.join(" and ")}, or restore the network. If a voter is lost for good, start a node with its --id, the same --voters, ` +
+    "--join and a new folder, which gives up the writes that only the lost one held"
+  );
 }
 
 export function whyNoQuorum(view: VotersView): string {
-  const { isInEffect, members, needed } = votersStatusOf(view);
+  const status = votersStatusOf(view);
+  const { isInEffect, members, needed } = status;
   const stranger = view.strangers.find(({ name }) => members.some((voter) => voter.name === name && voter.state === "down"));
   if (stranger !== undefined) return `this node reaches no majority of the voters. ${strangerText(stranger)}`;
   if (!isInEffect) return `all voters must meet once before they serve: ${whyPending(view)}`;
@@ -62,7 +76,7 @@ export function whyNoQuorum(view: VotersView): string {
     if (state === "counts") return [];
     return state === "down" ? `${name} is out of reach` : `${name} has not caught up`;
   });
-  return `this node reaches no majority of the voters (it needs ${needed} of ${members.length}): ${others.join(", ")}`;
+  return `this node reaches no majority of the voters (it needs ${needed} of ${members.length}): ${others.join(", ")}${wayOut(status)}`;
 }
 
 /** A new list needs a restart of the voters that stay. If one that goes is down already, that restart may cost the majority. */
