@@ -49,15 +49,17 @@ const MODES: Record<string, Mode> = {
 async function expectFindings(t: ExecutionContext, { url }: TestNode, expected: readonly string[], drill: string): Promise<void> {
   let found: string[] = [];
   let rows: Row[] = [];
+  let texts = "";
   const isExpected = async (): Promise<boolean> => {
     const report = JSON.parse((await runCommand(doctor, [`--node=${url}`, "--json"])).stdout) as { looks: Finding[]; nodes: Row[] };
     // This machine's disk may really be nearly full.
     found = report.looks.map(({ what }) => what.replace(/ since .*/, "")).filter((what) => !what.endsWith("nearly full"));
     rows = report.nodes;
+    texts = report.looks.map(({ text }) => text).join("\n");
     return isDeepStrictEqual(found, expected);
   };
   await waitFor(drill, isExpected).catch(() => undefined);
-  t.deepEqual(found, [...expected], drill);
+  t.deepEqual(found, [...expected], `${drill}\n${texts}`);
   t.false(
     rows.some(({ reads, writes }) => reads === "closed" || writes === "closed"),
     `${drill}: no node asks for an access token`,
@@ -71,7 +73,8 @@ for (const [name, mode] of Object.entries(MODES))
     const peers = proxies.map(({ url }) => url);
     const start = (at: number) => {
       const place = { name: NAMES[at]!, folder: join(home, NAMES[at]!), port: ports[at]!, address: peers[at] };
-      return startTimedNode(t, { ...place, peers, pingEveryMs: 1_000, ...mode.options });
+      // Each drill refuses connections, so no peer needs to time out, and none may because the machine is busy.
+      return startTimedNode(t, { ...place, peers, pingEveryMs: 1_000, timeoutMs: 60_000, ...mode.options });
     };
     const [first, , third] = (await Promise.all([0, 1, 2].map(start))) as [TestNode, TestNode, TestNode];
     await expectFindings(t, first, mode.healthy, "healthy");
