@@ -151,10 +151,11 @@ export class RequestPlanner {
   }
 
   /**
-   * The peer's whole context, for a last page that has only `part` of it. The rest is taken from pages of dots, or else from this node's
+   * The peer's whole context, given the `part` in its last page. If that is not all, the rest is taken from pages of dots, or else from this node's
    * own context. Returns undefined if the result does not have the hash in the peer's summary.
    */
   complete(answer: RepairAnswer, part: Context): Context | undefined {
+    if (answer.extras?.isContextPartial !== true) return part;
     const known = this.#pagedContext ?? this.#store.context;
     const whole = known.minus(known.minus(part.upperBound()));
     whole.join(part);

@@ -164,7 +164,8 @@ export class Pull {
     const { dotPages } = this.#requests;
     if (dotPages !== undefined) return this.#onDots(dotPages, answer);
     const theirs = this.#requests.contextOf(answer);
-    this.mirror?.checkPage(answer, theirs);
+    // A copy from outside the history may join it only if the primary has seen all its writes, which a part cannot show.
+    this.mirror?.checkPage(answer, this.#requests.complete(answer, theirs) ?? theirs);
     this.#pages.push({ answer, theirs, nowMs, merged: 0 });
     if (answer.more) this.#requests.cover(answer);
     this.#dotsLeft = answer.more ? this.#requests.dotsLeftIn(theirs) : 0;
@@ -192,7 +193,6 @@ export class Pull {
     if (answer.more || !this.#requests.end(answer, theirs)) return undefined;
     // Verification would fail because entries were rejected. The other entries have been merged.
     if (this.refused !== undefined) return "differs";
-    if (answer.extras?.isContextPartial !== true) return this.#onLastPage(page);
     const whole = this.#requests.complete(answer, theirs);
     if (whole !== undefined) return this.#onLastPage({ ...page, theirs: whole });
     // This node can fill all of the peer's gaps, which is cheaper than reading them.

@@ -246,6 +246,8 @@ export class Puller {
    * repairing from it at the same time would be wasted work.
    */
   onAnswered(peer: string, more: boolean, now: Now): void {
+    // This node does not repair from the peer meanwhile, which is no stall.
+    if (more) this.stalls.onProgress(peer, now);
     if (more) this.#served.set(peer, now.monotonicMs + this.#options.answerTimeoutMs);
     else this.#served.delete(peer);
   }

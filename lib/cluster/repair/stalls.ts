@@ -35,7 +35,7 @@ export class Stalls {
       this.#stalls.set(peer, { ...startTimes(now), reportedMs: -Infinity, why: "the repair has not started yet" });
   }
 
-  /** Data has arrived from the peer, or is arriving. */
+  /** Data is moving between the two nodes. */
   onProgress(peer: string, now: Now): void {
     const stall = this.#stalls.get(peer);
     if (stall !== undefined) Object.assign(stall, startTimes(now));

@@ -75,7 +75,7 @@ export class Context {
   }
 
   hasCounter(incarnation: Incarnation, counter: number): boolean {
-    return this.#of(incarnation).share(counter, counter) === "all";
+    return this.#of(incarnation).has(counter);
   }
 
   /** The highest counter seen from a writer; 0 if there is none. */
@@ -133,7 +133,10 @@ export class Context {
   }
 
   clone(): Context {
-    return this.only(this.incarnations());
+    const copy = new Context();
+    for (const [incarnation, counters] of this.#writers) copy.#writers.set(incarnation, counters.clone());
+    copy.#rangeCount = this.#rangeCount;
+    return copy;
   }
 
   /** A copy with the writes of these writers only. */
@@ -148,7 +151,8 @@ export class Context {
     const rest = new Context();
     for (const [incarnation, mine] of this.#writers) {
       if (rest.exceptionCount > exceptionsMax) break;
-      rest.#set(incarnation, mine.minus(other.#of(incarnation), exceptionsMax - rest.exceptionCount + 1));
+      const theirs = other.#of(incarnation);
+      if (mine.rangeCount > 1 || !theirs.covers(mine)) rest.#set(incarnation, mine.minus(theirs, exceptionsMax - rest.exceptionCount + 1));
     }
     return rest;
   }
@@ -175,7 +179,7 @@ export class Context {
   }
 
   covers(other: Context): boolean {
-    for (const [incarnation, theirs] of other.#writers) if (theirs.minus(this.#of(incarnation), 0).rangeCount > 0) return false;
+    for (const [incarnation, theirs] of other.#writers) if (!this.#of(incarnation).covers(theirs)) return false;
     return true;
   }
 

@@ -340,6 +340,14 @@ test("a repair from a peer waits until that peer has received its last page or s
   }
 });
 
+test("a peer's long refill from this node is no stall", async (t) => {
+  const { puller } = await createBench();
+  puller.schedule("b", false, at(0));
+  puller.onAnswered("b", true, at(119_000));
+  t.deepEqual(puller.stalls.list(at(121_000)), []);
+  t.is(puller.stalls.list(at(240_000)).length, 1);
+});
+
 test("a repair from a peer that has just repaired is postponed, but not indefinitely", async (t) => {
   const { puller } = await createBench();
   const isAsked = (ms: number): boolean => shown(puller.onTick(at(ms))).includes("repair-started");

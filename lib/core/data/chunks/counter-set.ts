@@ -8,10 +8,15 @@ import { CHUNK_RANGES_MAX, counterCountOf, firstOf, lastOf, pack, rangeCountOf, 
 import { firstRangeEndingAtOrAfter, insert, without, type Ranges } from "../ranges.ts";
 
 export class CounterSet {
-  #chunks: Chunk[] = [];
+  readonly #chunks: Chunk[];
   /** The index of the chunk that is an array; -1 if all are packed. */
   #open = -1;
   #rangeCount = 0;
+
+  /** Only `clone` passes chunks. */
+  constructor(chunks: Chunk[] = []) {
+    this.#chunks = chunks;
+  }
 
   get rangeCount(): number {
     return this.#rangeCount;
@@ -37,6 +42,17 @@ export class CounterSet {
   share(from: number, to: number): "none" | "some" | "all" {
     const chunk = this.#chunks[this.#indexOf(from)];
     return chunk === undefined ? "none" : shareIn(chunk, from, to);
+  }
+
+  has(counter: number): boolean {
+    const chunk = this.#chunks[this.#chunks.length === 1 ? 0 : this.#indexOf(counter)];
+    return chunk !== undefined && shareIn(chunk, counter, counter) === "all";
+  }
+
+  covers(other: CounterSet): boolean {
+    return other.#rangeCount === 1
+      ? this.share(firstOf(other.#chunks[0]!), other.highest) === "all"
+      : other.minus(this, 0).#rangeCount === 0;
   }
 
   /** The first `rangesMax` ranges between two counters, which are inclusive. */
@@ -93,8 +109,7 @@ export class CounterSet {
   }
 
   clone(): CounterSet {
-    const copy = new CounterSet();
-    copy.#chunks = this.#chunks.slice();
+    const copy = new CounterSet(this.#chunks.slice());
     if (this.#open >= 0) copy.#chunks[this.#open] = unpack(this.#chunks[this.#open]!).slice();
     copy.#open = this.#open;
     copy.#rangeCount = this.#rangeCount;
@@ -104,7 +119,11 @@ export class CounterSet {
   /** The counters that are not in the other set. It may stop once it has more than `rangesMax` ranges. */
   minus(other: CounterSet, rangesMax = Infinity): CounterSet {
     const rest = new CounterSet();
-    if (this.#rangeCount === 1 && other.share(firstOf(this.#chunks[0]!), this.highest) === "all") return rest;
+    // A generator would take most of the time for the usual sets of one range.
+    if (this.#chunks.length === 1 && other.#chunks.length <= 1) {
+      rest.appendApart(without(unpack(this.#chunks[0]!), rangesIn(other.#chunks[0] ?? [])));
+      return rest;
+    }
     for (const piece of this.outside(other)) {
       rest.append(piece);
       if (rest.#rangeCount > rangesMax) break;
