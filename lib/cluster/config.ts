@@ -26,7 +26,7 @@ export const REPLICA_DEFAULTS: ReplicaDefaults = {
   firstStepEntries: 16,
   /** A few milliseconds when joining into a context with 100,000 ranges. */
   stepRangesMax: 16_384,
-  /** About 16 kB of a request. A peer looks up that many gaps, or reads that many dots, in some tens of milliseconds. */
+  /** About 16 kB of a request. A peer looks up that many gaps, or reads that many dots, in about 20 ms. */
   windowGapsMax: 8_192,
   /** As many as a peer accepts in a ping. */
   pingRangesMax: SEEN_RANGES_MAX,

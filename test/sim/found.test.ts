@@ -1,7 +1,7 @@
 /** The plans of found/ pass. Each has a planted bug that undoes its fix, so `npm run sim:mutants` notices when a plan goes stale. */
 import { readdirSync } from "node:fs";
 import test from "ava";
-import { generatePlan } from "../../lib/sim/generate/generate.ts";
+import { generatePlan, generateYoungPlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 import { longTest } from "../support/long.ts";
 import { foundPlan, seedOf } from "./mutant-seeds.ts";
@@ -28,7 +28,7 @@ test("a ring's node that lists no peers never leaves without a receipt, because 
 });
 
 test.serial("a copy that was filled before a restart may lag while the node fills its other copies", async (t) => {
-  const { failure, transcript } = await simulate(generatePlan(210_080_015, { ring: true }), { transcript: true });
+  const { failure, transcript } = await simulate(generateYoungPlan(210_080_015, { ring: true }), { transcript: true });
   t.is(failure, undefined);
   const situation = [
     "n1 → n2 partition 3: repair-answer with k1",

@@ -7,13 +7,12 @@
  */
 import { Context } from "../../core/data/context.ts";
 import { counterAtEnd, dotKey, type Dot, type Incarnation } from "../../core/data/dot.ts";
-import { indexAt, keyOfRow, type EntryKey } from "../../core/data/layout.ts";
+import { keyOfRow, type EntryKey } from "../../core/data/layout.ts";
 import type { WireEntry } from "../../core/wire/message.ts";
 import type { StoragePage } from "../../core/ports.ts";
 import type { RecentDeletion } from "../../core/store/recent.ts";
 import type { Store } from "../../core/store/store.ts";
-
-const PAGE_ROWS = 256;
+import { IndexReader } from "../../core/rows/index-reader.ts";
 
 /** An entry is large above this fraction of a page: 64 KB of the usual megabyte, or one second at 400 kbit/s. */
 const LARGE_SHARE = 1 / 16;
@@ -79,9 +78,10 @@ export class Page {
 
   /** Adds the entries for these dots until the budget is spent. Returns the remaining ranges. */
   coverAll(incarnation: Incarnation, ranges: readonly number[]): readonly number[] {
+    const index = new IndexReader(this.#store.reader, incarnation, ranges);
     for (let i = 0; i < ranges.length; i += 2) {
       const to = ranges[i + 1]!;
-      const next = this.#cover(incarnation, ranges[i]!, to);
+      const next = this.#cover(index, incarnation, ranges[i]!, to);
       if (next <= to) return [next, to, ...ranges.slice(i + 2)];
     }
     return [];
@@ -96,12 +96,11 @@ export class Page {
   }
 
   /** Adds the entries and recent deletions for the counters from..to. Returns the counter to resume at. */
-  #cover(incarnation: Incarnation, from: number, to: number): number {
+  #cover(index: IndexReader, incarnation: Incarnation, from: number, to: number): number {
     let next = from;
     while (next <= to && !this.shouldPause) {
-      const { rows, more } = this.#store.reader.range(indexAt(incarnation, next), indexAt(incarnation, to) + "\0", PAGE_ROWS);
+      const { rows, last } = index.read(next, to);
       this.#workLeft--;
-      const last = more ? counterAtEnd(rows[rows.length - 1]!.key) : to;
       const reached = this.#sendRows(incarnation, rows, this.#store.recentDeletions.within(incarnation, next, last), last);
       if (reached >= next) this.covered.addRange(incarnation, next, reached);
       next = reached + 1;

@@ -87,6 +87,10 @@ export class RequestPlanner {
     this.#seen = store.context.upperBound().minus(this.#windows.next() ?? NOTHING);
   }
 
+  get hasMoreWindows(): boolean {
+    return this.#windows?.hasMore === true;
+  }
+
   /** The peer has explicitly listed all deletions that were new to this node. */
   get namesDeletions(): boolean {
     return this.kind === "delta" && this.#namesDeletions;

@@ -125,6 +125,10 @@ export class Pull {
     return this.#pages.reduce((sum, { answer, merged }) => sum + answer.entries.length - merged, this.#dotsLeft);
   }
 
+  get hasMoreWindows(): boolean {
+    return this.#requests.hasMoreWindows;
+  }
+
   /** The mark under which the peer's data was frozen when it sent the last page (handoff.ts). */
   get mark(): string | undefined {
     return this.#last?.answer.extras?.mark;

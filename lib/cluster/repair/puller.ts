@@ -147,7 +147,9 @@ export class Puller {
     const { peer, pull, startedMs, peerCount } = this.#session;
     const { kind, why, entriesIn, bytesIn } = pull.counts;
     const progress = { peer, kind, why, entriesIn, bytesIn, sinceMs: Math.round(wallMs - monotonicMs + startedMs) };
-    if (entriesIn === 0) return { ...progress, entriesExpected: peerCount > this.#store.count ? peerCount - this.#store.count : undefined };
+    // Most gaps in the later windows hold no entry, so they give no estimate.
+    const lacking = peerCount - this.#store.count;
+    if (entriesIn === 0 || pull.hasMoreWindows) return { ...progress, entriesExpected: lacking > 0 ? entriesIn + lacking : undefined };
     // Keys that are written during the repair arrive again, so there may be more entries than the peer has.
     const left = Math.min(pull.entriesLeft, peerCount > entriesIn ? peerCount - entriesIn : Infinity);
     if (left === 0) return progress;
@@ -273,7 +275,8 @@ export class Puller {
   /** Returns the event to log for a long repair. */
   reportProgress(now: Now): Output[] {
     const session = this.#session;
-    if (session === undefined || now.monotonicMs - session.reportedMs < REPORT_EVERY_MS || session.pull.entriesLeft === 0) return [];
+    if (session === undefined || now.monotonicMs - session.reportedMs < REPORT_EVERY_MS) return [];
+    if (session.pull.entriesLeft === 0 && !session.pull.hasMoreWindows) return [];
     session.reportedMs = now.monotonicMs;
     return [{ type: "event", event: { kind: "repair-progress", progress: this.progress(now)! } }];
   }

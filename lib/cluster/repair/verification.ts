@@ -15,21 +15,22 @@
 import { Context } from "../../core/data/context.ts";
 import { DotHasher, type Digest } from "../../core/data/digest.ts";
 import { compareDots, dotOfKey, sameDot, type Dot } from "../../core/data/dot.ts";
-import { dotAtEnd, indexAt, type EntryKey } from "../../core/data/layout.ts";
+import { dotAtEnd, type EntryKey } from "../../core/data/layout.ts";
 import type { Summary, WireEntry } from "../../core/wire/message.ts";
 import type { Store } from "../../core/store/store.ts";
 import { Arrival } from "../../core/store/arrival.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { checkDiskSpace } from "../../core/rows/disk-space.ts";
 import type { Steps } from "../../core/steps.ts";
+import type { Ranges } from "../../core/data/ranges.ts";
+import { IndexReader } from "../../core/rows/index-reader.ts";
 import type { Differences } from "./decoding.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 
 /** Index rows of one slice: about two milliseconds. */
 const SLICE_ROWS = 2048;
-const PAGE_ROWS = 512;
 
-/** One seek in the storage costs as much as reading this many rows. */
+/** Each range counts as this many rows, because it may need a seek. */
 const SEEK_ROWS = 8;
 
 /** Ranges of the context that are compared at once. */
@@ -124,24 +125,25 @@ export class Verification {
     // Finding an empty part has taken a step's time.
     if (part.isEmpty) yield;
     for (const incarnation of part.incarnations()) {
-      const ranges = part.rangesOf(incarnation);
-      for (let i = 0; i < ranges.length; i += 2) {
-        for (let from = ranges[i]!; from <= ranges[i + 1]!;) {
-          if (this.#rowsLeft <= 0) yield;
-          from = this.#scan(incarnation, from, ranges[i + 1]!) + 1;
-        }
-      }
+      for (let ranges = part.rangesOf(incarnation); ranges.length > 0; ranges = this.#scan(incarnation, ranges))
+        if (this.#rowsLeft <= 0) yield;
     }
   }
 
-  /** Returns the last counter that it has scanned. */
-  #scan(incarnation: string, from: number, to: number): number {
-    const { rows, more } = this.#store.reader.range(indexAt(incarnation, from), indexAt(incarnation, to) + "\0", PAGE_ROWS);
-    for (const row of rows) this.#count(dotOfKey(dotAtEnd(row.key)), true);
-    const reached = more ? dotOfKey(dotAtEnd(rows[rows.length - 1]!.key)).counter : to;
-    this.#scanned.addRange(incarnation, from, reached);
-    this.#rowsLeft -= SEEK_ROWS + rows.length;
-    return reached;
+  /** Scans until the slice is used up. Returns the remaining ranges. */
+  #scan(incarnation: string, ranges: Ranges): Ranges {
+    const index = new IndexReader(this.#store.reader, incarnation, ranges);
+    for (let i = 0; i < ranges.length; i += 2) {
+      for (let from = ranges[i]!; from <= ranges[i + 1]!;) {
+        if (this.#rowsLeft <= 0) return [from, ...ranges.slice(i + 1)];
+        const { rows, last } = index.read(from, ranges[i + 1]!);
+        for (const row of rows) this.#count(dotOfKey(dotAtEnd(row.key)), true);
+        this.#scanned.addRange(incarnation, from, last);
+        this.#rowsLeft -= SEEK_ROWS + rows.length;
+        from = last + 1;
+      }
+    }
+    return [];
   }
 
   #count(dot: Dot, live: boolean): void {

@@ -6,14 +6,25 @@ import type { Context } from "../../core/data/context.ts";
 
 export class Windows {
   readonly #gaps: Iterator<Context, void>;
+  /** The number of dots in the gaps of later windows. */
+  #dotsLeft: number;
 
   constructor(context: Context, gapsMax: number) {
-    this.#gaps = context.upperBound().partsOutside(context.clone(), gapsMax);
+    const claimed = context.upperBound();
+    this.#gaps = claimed.partsOutside(context.clone(), gapsMax);
+    this.#dotsLeft = claimed.dotCount() - context.dotCount();
+  }
+
+  get hasMore(): boolean {
+    return this.#dotsLeft > 0;
   }
 
   /** The dots in the next window's gaps; undefined after the last window. */
   next(): Context | undefined {
-    for (let part = this.#gaps.next(); part.done !== true; part = this.#gaps.next()) if (!part.value.isEmpty) return part.value;
+    for (let part = this.#gaps.next(); part.done !== true; part = this.#gaps.next()) {
+      this.#dotsLeft -= part.value.dotCount();
+      if (!part.value.isEmpty) return part.value;
+    }
     return undefined;
   }
 }

@@ -35,7 +35,7 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   return isUsedSeed(seed) && limits.operations === undefined ? withUsedStore(plan) : plan;
 }
 
-function generateYoungPlan(seed: number, limits: PlanLimits): Plan {
+export function generateYoungPlan(seed: number, limits: PlanLimits): Plan {
   if (limits.ring === "zones") return withPlannedZones(generateRingPlan(seed, limits));
   if (limits.ring === true) return generateRingPlan(seed, limits);
   if (limits.primary === true) return generatePrimaryPlan(seed, limits);
