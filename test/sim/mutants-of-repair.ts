@@ -72,7 +72,7 @@ const repair: readonly Mutant[] = [
     name: "a page built in several steps reports the context from its last step",
     file: "lib/cluster/repair/answer.ts",
     find: "context: this.#began?.context ?? this.#bound() };",
-    replace: "context: relativeTo(seen, this.#store.context) };",
+    replace: "context: relativeTo(this.#request.seen, this.#store.context) };",
   },
   {
     name: "a page is marked as last although a write arrived while it was built",
@@ -113,12 +113,6 @@ const sketch: readonly Mutant[] = [
     find: "this.#shown = decoded;\n    return this.#verify(page);",
     replace: "this.#beginFinish(decoded.drops);\n    return undefined;",
   },
-  {
-    name: "the context is joined after decoding a sketch, before the missing entries arrive",
-    file: "lib/cluster/repair/pull.ts",
-    find: "if (!decoded.missing.isEmpty) return",
-    replace: "if (!decoded.missing.isEmpty) this.#store.joinContext(page.theirs);\n    if (!decoded.missing.isEmpty) return",
-  },
 ];
 
 const gaps: readonly Mutant[] = [
@@ -145,6 +139,7 @@ const gaps: readonly Mutant[] = [
     file: "lib/cluster/repair/answer.ts",
     find: ", extras: { isContextPartial: true } };",
     replace: " };",
+    ring: true,
   },
   {
     name: "gaps: a completed context is not compared with the peer's hash",

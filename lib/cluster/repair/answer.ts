@@ -137,8 +137,10 @@ export class EntriesAnswer {
     const { seen, extras } = this.#request;
     const context = relativeTo(seen, this.#store.context, this.#missing);
     const gaps = context.gained.exceptionCount + context.lacked.exceptionCount;
-    if (extras?.readsDotPages !== true || gaps <= (this.#options?.windowGapsMax ?? Infinity)) return { context: withinFrame(context) };
-    return { context: wholeContext(this.#store.context.lastRanges()), extras: { isContextPartial: true } };
+    const gapsMax = this.#options?.windowGapsMax ?? Infinity;
+    if (extras?.readsDotPages !== true || gaps <= gapsMax) return { context: withinFrame(context) };
+    // New writes change the last ranges, so the initiator cannot take those from earlier pages.
+    return { context: wholeContext(this.#store.context.lastRanges(gapsMax)), extras: { isContextPartial: true } };
   }
 
   #bound(): RelativeContext {

@@ -211,10 +211,11 @@ export class Context {
     return bound;
   }
 
-  /** A subset without gaps: the last range of each writer. */
-  lastRanges(): Context {
+  /** A subset with at most `exceptionsMax` gaps: the last ranges of each writer. */
+  lastRanges(exceptionsMax = 0): Context {
     const last = new Context();
-    for (const [incarnation, { chunks }] of this.#writers) last.adopt(incarnation, rangesIn(chunks.at(-1)!).slice(-2));
+    const each = 1 + Math.floor(exceptionsMax / this.#writers.size);
+    for (const [incarnation, { chunks }] of this.#writers) last.adopt(incarnation, rangesIn(chunks.at(-1)!).slice(-2 * each));
     return last;
   }
 

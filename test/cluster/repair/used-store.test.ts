@@ -225,6 +225,20 @@ test("a context that its pages show only in part is never joined", async (t) => 
   t.true(a.context.has(dot));
 });
 
+test("a value that reaches the peer in a gap which its pages have passed is fetched before the join", async (t) => {
+  const [{ store: a }, { store: b }, { store: source }] = [await open("a"), await open("b"), await open("c")];
+  use(source, 1, 399);
+  const deliver = (n: number, to: Store) => to.merge(source.wireEntry(`k${n}`, []), new Context(), NOW);
+  for (let n = 1; n < 399; n++) if (n !== 5) deliver(n, b);
+  deliver(1, a);
+  const meanwhile = (): void => {
+    if (a.count > 10) deliver(5, b);
+    t.is(a.context.has(source.read("k5")[0]!.dot), a.read("k5").length > 0);
+  };
+  t.like(repair(a, b, { meanwhile }), { result: "joined", kind: "sketch", entriesIn: 397 });
+  t.deepEqual(stateOf(a), stateOf(b));
+});
+
 test("a node that can fill a rebuilt peer's gaps lets that peer repair first", async (t) => {
   const [{ store: a }, side] = await createPair(1_000);
   const b = await rebuilt(side);

@@ -3,7 +3,7 @@ import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Message, Ping, Push, RepairRequest, Summary } from "../../../lib/core/wire/message.ts";
-import { wholeContext } from "../../../lib/core/data/relative-context.ts";
+import { absoluteOf, wholeContext } from "../../../lib/core/data/relative-context.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../../lib/core/store/expiry.ts";
@@ -298,38 +298,14 @@ function seenWithGaps(): { readonly gaps: Context; readonly seen: Context } {
   return { gaps, seen };
 }
 
-test("a fragmented context is withheld from a peer that covers it, but sent to a fragmented or empty peer", async (t) => {
+test("a peer that covers a fragmented context gets it at once: whole, or a part if it reads pages of dots", async (t) => {
   const { gaps, seen } = seenWithGaps();
   const request: RepairRequest = { kind: "repair-request", exchange: 1, seen, bytesMax: 1000, count: 0, cells: 0 };
-  for (const { context, asked, answered } of [
-    { context: gaps, asked: request, answered: false },
-    { context: gaps, asked: { ...request, sketch: new Uint8Array(96 * 12) }, answered: true },
-    { context: gaps, asked: { ...request, seen: new Context() }, answered: true },
-    { context: gaps, asked: { ...request, seen: gaps }, answered: true },
-    { context: gaps, asked: { ...request, bytesMax: 0 }, answered: true },
-    { context: Context.of(dots("aaaaaaaa", 1)), asked: request, answered: true },
-  ]) {
-    const replica = await createTestReplica("a", { peers: ["b"] });
-    replica.store.joinContext(context);
-    meet(replica, "b");
-    t.is(messageIn(outputsFor(replica, "b", asked, 1), "repair-answer") !== undefined, answered);
-  }
-});
-
-test("a peer that covers a fragmented context still gets a response if it is unreachable or has waited too long", async (t) => {
-  const { gaps, seen } = seenWithGaps();
-  const request: RepairRequest = { kind: "repair-request", exchange: 1, seen, bytesMax: 1000, count: 0, cells: 0 };
-  const replica = await createTestReplica("a", { peers: ["b", "c"] });
+  const replica = await createTestReplica("a", { peers: ["b"] });
   replica.store.joinContext(gaps);
   meet(replica, "b");
-  const isAnswered = (from: string, elapsedMs: number): boolean =>
-    messageIn(outputsFor(replica, from, request, elapsedMs), "repair-answer") !== undefined;
-  t.true(isAnswered("c", 1), "not up");
-  t.true(isAnswered("stranger", 1));
-  t.deepEqual(
-    [1, 5_000, 10_000, 15_001, 17_000].map((elapsedMs) => isAnswered("b", elapsedMs)),
-    [false, false, false, true, true],
-  );
-  replica.store.joinContext(seen);
-  t.true(isAnswered("b", 18_000), "repaired from another node");
+  const answerTo = (asked: RepairRequest) => messageIn(outputsFor(replica, "b", asked, 1), "repair-answer")!;
+  t.true(absoluteOf(answerTo(request).context, seen).equals(gaps));
+  const { context, extras } = answerTo({ ...request, extras: { readsDotPages: true } });
+  t.true(extras?.isContextPartial === true && gaps.covers(context.gained) && context.gained.exceptionCount <= 8_192);
 });

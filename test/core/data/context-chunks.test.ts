@@ -93,6 +93,7 @@ test("every operation equals that of a plain set, and leaves its operands as the
       assert.ok(fromParts.covers(cut) && (cut.exceptionCount > max || cut.equals(fromParts)));
       assert.ok(a.covers(a.lowerBound(max)) && a.lowerBound(max).exceptionCount === Math.min(max, a.exceptionCount));
       assert.ok(a.upperBound().covers(a) && a.covers(a.lastRanges()) && a.lastRanges().upperBound().equals(a.upperBound()));
+      assert.ok(a.covers(a.lastRanges(max)) && a.lastRanges(max).exceptionCount <= max);
       for (let at = 1; at < 2 * SPAN; at += 7) assert.equal(a.hasCounter(WRITERS[Math.floor(at / SPAN)]!, at % SPAN), plainA[at] === 1);
       assertSame(a, plainA);
       assertSame(b, plainB);
