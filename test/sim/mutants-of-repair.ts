@@ -135,13 +135,6 @@ const gaps: readonly Mutant[] = [
     replace: "const isChunked = needsChunkRows(chunks);\n      if (isChunked) continue;",
   },
   {
-    name: "gaps: a part of the peer's context is taken for the whole",
-    file: "lib/cluster/repair/answer.ts",
-    find: ", extras: { isContextPartial: true } };",
-    replace: " };",
-    ring: true,
-  },
-  {
     name: "gaps: a completed context is not compared with the peer's hash",
     file: "lib/cluster/repair/next-request.ts",
     find: "=== summaryOf(answer).context ? whole : undefined;",

@@ -2,7 +2,7 @@
 import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { Context } from "../../../lib/core/data/context.ts";
-import type { Message, Ping, Push, RepairRequest, Summary } from "../../../lib/core/wire/message.ts";
+import type { Message, Ping, Push, RepairAnswer, RepairRequest, Summary } from "../../../lib/core/wire/message.ts";
 import { absoluteOf, wholeContext } from "../../../lib/core/data/relative-context.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
