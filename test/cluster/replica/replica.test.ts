@@ -304,7 +304,7 @@ test("a peer that covers a fragmented context gets it at once: whole, or a part 
   const replica = await createTestReplica("a", { peers: ["b"] });
   replica.store.joinContext(gaps);
   meet(replica, "b");
-  const answerTo = (asked: RepairRequest) => messageIn(outputsFor(replica, "b", asked, 1), "repair-answer") as RepairAnswer;
+  const answerTo = (asked: RepairRequest): RepairAnswer => messageIn(outputsFor(replica, "b", asked, 1), "repair-answer");
   t.true(absoluteOf(answerTo(request).context, seen).equals(gaps));
   const { context, extras } = answerTo({ ...request, extras: { readsDotPages: true } });
   t.true(extras?.isContextPartial === true && gaps.covers(context.gained) && context.gained.exceptionCount <= 8_192);
