@@ -1,11 +1,14 @@
-/** A released node and a current node agree on counters and TTLs. */
+/** A released node and a current node agree on counters, TTLs and version tokens. */
 import test from "ava";
 import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
+import { ageWithEachBatch, MANY_RESTARTS } from "../support/aging.ts";
+import { startTimedNode } from "../support/nodes.ts";
+import { freePort } from "../support/ports.ts";
 import { allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess, type ProcessOptions } from "../support/processes.ts";
 import type { Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { PEER_RELEASES, releasedProgram } from "./releases.ts";
+import { NEWEST, PEER_RELEASES, releasedProgram } from "./releases.ts";
 
 for (const release of PEER_RELEASES)
   test.serial(`${release} and today: resets, increments and TTLs merge identically on both`, async (t) => {
@@ -46,3 +49,15 @@ for (const release of PEER_RELEASES)
     await expect({ reset: 9, plain: 51 });
     t.is((await today.read("kept"))!.expiresInMs, undefined);
   });
+
+test.serial("the last release accepts the version token of an old collection, and today's node deletes all members with it", async (t) => {
+  ageWithEachBatch(t);
+  const today = await startTimedNode(t);
+  for (let n = 0; n < MANY_RESTARTS; n++) await today.command(`SADD s m${n}`);
+  const old = await new NodeProcess(t, await freePort(), { program: await releasedProgram(t, NEWEST), peers: [today.url] }).start();
+  await waitFor("the old node's copy", async () => (await old.status())?.lastRepair, { nodes: [old] });
+  const path = `/v1/kv/s?token=${(await fetch(`${today.url}/v1/kv/s`)).headers.get("concord-token")}`;
+  t.like(await (await fetch(old.url + path)).json(), { length: MANY_RESTARTS });
+  t.is((await fetch(today.url + path, { method: "DELETE" })).status, 200);
+  t.is((await fetch(`${today.url}/v1/kv/s`)).status, 404);
+});

@@ -17,7 +17,7 @@ export const PARTS_MUTANTS: readonly Mutant[] = [
   {
     name: "a reset of a counter does not subtract the increments that it has seen",
     file: "lib/core/policy/counter.ts",
-    find: "offset: subtract(value, sumOf(counter.shares)),",
+    find: "offset: subtract(value, counter.counted),",
     replace: "offset: value,",
   },
   {

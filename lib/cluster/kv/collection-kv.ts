@@ -4,11 +4,12 @@ import { deadlineKey } from "../../core/collections/entries.ts";
 import { withRecentPages } from "../../core/collections/recent-pages.ts";
 import { decodeSummary, SUMMARY } from "../../core/collections/rows.ts";
 import { KeyState } from "../../core/collections/state.ts";
+import { readCollectionToken, type CollectionVersion } from "../../core/collections/version-token.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import { isExpired, type Siblings } from "../../core/data/entry.ts";
 import { markAt, type EntryKey } from "../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX, isMemberKey } from "../../core/data/reserved-keys.ts";
-import { decodeToken } from "../../core/data/token.ts";
+import { cachedParser } from "../../core/data/parse-cache.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { KvEvent, KvValue } from "../../core/interface/kv.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
@@ -20,7 +21,7 @@ import { hasLostMembers, lostMembersError } from "../../core/store/quarantine.ts
 import type { RowReader } from "../../core/collections/stored-members.ts";
 import type { Changed } from "../../core/store/change.ts";
 import type { CollectionRequest } from "../replica/input.ts";
-import { besideCollections, CollectionValue, tokenKeyOf } from "./collection-value.ts";
+import { besideCollections, CollectionValue } from "./collection-value.ts";
 import type { OperatorRepairs } from "./kv-repairs.ts";
 import type { KvStores } from "./kv-stores.ts";
 import { tokenOf } from "./kv-view.ts";
@@ -28,6 +29,9 @@ import type { Node } from "../node/node.ts";
 
 /** While both nodes accept writes, a repair may end without proof that it is complete. */
 const REPAIRS_MAX = 4;
+
+/** A summary grows with the number of its writers. */
+const readSummary = cachedParser(decodeSummary);
 
 interface Lag {
   readonly differing: readonly string[];
@@ -58,7 +62,7 @@ export class KvCollections {
       policies,
       nowMs: nowMs ?? this.#clock.now().wallMs,
     };
-    return new KeyState(reading, key, own, decodeSummary(row));
+    return new KeyState(reading, key, own, readSummary(row));
   }
 
   /** What a key shows, given what its own values show. A string value wins. Throws `damaged`. */
@@ -150,10 +154,10 @@ export class KvCollections {
       : `${member.address} last ran ${version}; upgrade it, or forget it`;
   }
 
-  /** The version vector in a collection's token; undefined for any other token. */
-  seenIn(key: EntryKey, token: string): Dot[] | undefined {
+  /** Undefined unless it is a collection's token. */
+  versionIn(key: EntryKey, token: string): CollectionVersion | undefined {
     try {
-      return key.length > COLLECTION_KEY_BYTES_MAX ? undefined : decodeToken(this.#stores.options.digestKey, tokenKeyOf(key), token);
+      return key.length > COLLECTION_KEY_BYTES_MAX ? undefined : readCollectionToken(this.#stores.options.digestKey, key, token);
     } catch (error) {
       if (error instanceof ConcordError) return undefined;
       throw error;

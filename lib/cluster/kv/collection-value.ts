@@ -5,12 +5,9 @@ import { seenDots } from "../../core/collections/seen.ts";
 import type { Held } from "../../core/collections/source.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import { CollectionView } from "../../core/collections/view.ts";
-import type { DigestKey } from "../../core/data/digest.ts";
-import { formatDot, type Dot } from "../../core/data/dot.ts";
+import { collectionToken } from "../../core/collections/version-token.ts";
+import { formatDot } from "../../core/data/dot.ts";
 import { latestOf, type Sibling } from "../../core/data/entry.ts";
-import type { EntryKey } from "../../core/data/layout.ts";
-import { membersPrefix } from "../../core/data/reserved-keys.ts";
-import { encodeToken } from "../../core/data/token.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -19,15 +16,6 @@ const RULES = { hash: "fields", set: "union", zset: "latest", list: "latest", st
 
 /** The writer and the time of a larger collection are those of the latest of its last members. */
 const EXAMINED_MAX = 128;
-
-/** The token is a version vector of members. It is sealed for another key, so that it cannot be taken for the dots of the key's own values. */
-export function collectionToken(digestKey: DigestKey, key: EntryKey, seen: readonly Dot[]): string {
-  return encodeToken(digestKey, tokenKeyOf(key), seen);
-}
-
-export function tokenKeyOf(key: EntryKey): EntryKey {
-  return membersPrefix(key);
-}
 
 /** A string value that hides collections. They count as its siblings, and its token covers them. */
 export function besideCollections(value: KvValue, state: KeyState, store: Store): KvValue {
@@ -41,7 +29,7 @@ export function besideCollections(value: KvValue, state: KeyState, store: Store)
 }
 
 function tokenOfState(state: KeyState, { options, context }: Store): string {
-  return collectionToken(options.digestKey, state.key, seenDots(state, context));
+  return collectionToken(options.digestKey, state, seenDots(state, context));
 }
 
 export class CollectionValue implements KvValue {

@@ -1,4 +1,5 @@
 /** Validates a client's operations, and translates them into the replica's terms: keys as bytes, tokens as dots, TTLs as expiry times. */
+import type { CollectionVersion } from "../../core/collections/version-token.ts";
 import type { DigestKey } from "../../core/data/digest.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
@@ -123,14 +124,14 @@ export class Translator {
   }
 
   /** A collection's token holds a version vector (`seen`), and any other token a list of dots (`observed`). */
-  #readToken(key: EntryKey, token: string | undefined): { readonly seen?: readonly Dot[]; readonly observed?: readonly Dot[] } {
+  #readToken(key: EntryKey, token: string | undefined): { readonly seen?: CollectionVersion; readonly observed?: readonly Dot[] } {
     if (token === undefined) return {};
-    const seen = this.#deps.collections.seenIn(key, token);
+    const seen = this.#deps.collections.versionIn(key, token);
     return seen === undefined ? { observed: decodeToken(this.#deps.digestKey, key, token) } : { seen };
   }
 
-  #request(seen?: readonly Dot[], changed?: readonly number[]): CollectionRequest {
-    return { peers: this.#deps.keepsValuesWhole ? "older" : this.#deps.collections.peers, seen, changed };
+  #request(version?: CollectionVersion, changed?: readonly number[]): CollectionRequest {
+    return { peers: this.#deps.keepsValuesWhole ? "older" : this.#deps.collections.peers, ...version, changed };
   }
 }
 

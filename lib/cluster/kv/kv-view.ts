@@ -4,6 +4,7 @@
  * Both are classes with getters, because one is created for every read and write. A token costs a hash to compute and most callers never
  * use it, so it is computed lazily.
  */
+import { collectionToken } from "../../core/collections/version-token.ts";
 import { pendingState } from "../../core/collections/writer.ts";
 import type { Store } from "../../core/store/store.ts";
 import { dotsShown, tagOf } from "../../core/data/condition.ts";
@@ -20,7 +21,7 @@ import { encodeToken, asRepeatable, heldDots } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { WriteResult } from "../../core/interface/output.ts";
 import type { CollectionDots, OnApplied } from "../replica/input.ts";
-import { collectionToken, CollectionValue } from "./collection-value.ts";
+import { CollectionValue } from "./collection-value.ts";
 
 /** The inputs that determine a key's visible value. */
 export interface ShowOptions {
@@ -153,7 +154,7 @@ export class WriteReceipt implements KvReceipt {
   get tokens(): readonly string[] {
     return this.#dots.map((dots, i) =>
       isOfCollection(dots)
-        ? collectionToken(this.#digestKey, this.#keys[i]!, dots)
+        ? collectionToken(this.#digestKey, dots.state, dots)
         : encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots)),
     );
   }

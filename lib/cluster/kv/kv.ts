@@ -174,7 +174,7 @@ export function createKv(deps: KvDeps): NodeKv {
 
     async refresh(key, { copies, token }) {
       const bytes = checkKey(key);
-      const vector = token === undefined ? undefined : collections.seenIn(bytes, token);
+      const vector = token === undefined ? undefined : collections.versionIn(bytes, token)?.seen;
       const seen = token === undefined || vector !== undefined ? [] : decodeToken(digestKey, bytes, token);
       const result = await node.read(bytes, copies, seen);
       if (!result.ok) throw result.error;

@@ -212,7 +212,7 @@ function* planPut(target: CollectionTarget, write: LocalWrite): Steps<Planned> {
   const chosen = operation.collection?.seen && write.parts === undefined ? hiddenEqualTo(state.hidden, write) : undefined;
   if (chosen !== undefined) return { finish: planChoice(target, chosen, write.expiresAtMs) };
   // Only a collection's token says how many values were read.
-  const since = seen && new SinceRead(store, state, operation.collection?.seen ?? allSeenDots(seen));
+  const since = seen && new SinceRead(store, state, operation.collection?.seen === undefined ? allSeenDots(seen) : seen);
   const type = typeWritten(target, write, since);
   const members = type && target.whyWhole(type) === undefined ? membersInJson(type, textOf(write)) : undefined;
   // A collection cannot be empty, so `{}` and `[]` are stored as string values unless the client has removed the last members.

@@ -7,9 +7,10 @@ import { valueCount } from "../../core/collections/rows.ts";
 import { seenDots } from "../../core/collections/seen.ts";
 import { emptySource, type MemberSource } from "../../core/collections/source.ts";
 import type { KeyState } from "../../core/collections/state.ts";
+import { coversMembers, restoreSeen } from "../../core/collections/version-token.ts";
 import { wholeWritesOf } from "../../core/collections/whole-writes.ts";
 import { CollectionWriter, pendingState } from "../../core/collections/writer.ts";
-import { isCovered, type Dot } from "../../core/data/dot.ts";
+import { coverageBy, type Dot } from "../../core/data/dot.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX } from "../../core/data/reserved-keys.ts";
@@ -42,6 +43,7 @@ export class CollectionTarget {
   readonly writer: CollectionWriter;
   /** What the client had read; undefined if its write applies to everything that the key holds. */
   readonly seen: readonly Dot[] | undefined;
+  readonly hasSeen: (dot: Dot) => boolean;
   /** Before the operation. */
   state: KeyState;
   readonly #applyOwn: ApplyOwn;
@@ -54,8 +56,9 @@ export class CollectionTarget {
     this.operation = operation;
     this.nowMs = nowMs;
     this.writer = new CollectionWriter(store, operation.key, nowMs);
-    this.seen = operation.collection?.seen ?? operation.observed ?? operation.write?.observed;
     this.state = pendingState(store, operation.key, nowMs);
+    this.seen = this.#seenInToken() ?? operation.observed ?? operation.write?.observed;
+    this.hasSeen = this.seen === undefined ? () => true : coverageBy(this.seen);
     this.#applyOwn = applyOwn;
   }
 
@@ -65,8 +68,11 @@ export class CollectionTarget {
     return dotsOf(this.state.own).filter((dot) => this.hasSeen(dot));
   }
 
-  hasSeen(dot: Dot): boolean {
-    return this.seen === undefined || isCovered(this.seen, dot);
+  #seenInToken(): readonly Dot[] | undefined {
+    const { store, state, operation } = this;
+    const { seen, hashes } = operation.collection ?? {};
+    const { digestKey } = store.options;
+    return seen && restoreSeen({ seen, hashes }, { digestKey, state, context: store.context }, operation.write === undefined);
   }
 
   /** Why the key cannot have member entries of this type; undefined if it can. */
@@ -106,7 +112,7 @@ export class CollectionTarget {
     if (summary === undefined || this.seen?.length === 0) return () => undefined;
     // A string value's token names only that value, and not the earlier writes of its node.
     if (this.state.isString && this.seen !== undefined && this.operation.collection?.seen === undefined) return () => undefined;
-    const hasSeenAll = [...summary.writers].every(([incarnation, { highest }]) => this.hasSeen({ incarnation, counter: highest }));
+    const hasSeenAll = this.seen === undefined || coversMembers(this.seen, this.state);
     if (hasSeenAll) return () => this.writer.clear(this.operation.onlyHides);
     checkChangeCount(valueCount(summary));
     return () => this.writer.removeSeen(({ dot }) => this.hasSeen(dot));

@@ -1,4 +1,5 @@
 /** The inputs of the replica state machine: client requests, peer messages, transport events and timers. */
+import type { CollectionVersion } from "../../core/collections/version-token.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import type { ChangedEntry } from "../../core/collections/writer.ts";
 import type { Siblings } from "../../core/data/entry.ts";
@@ -44,6 +45,7 @@ export interface CollectionRequest {
   readonly expiresAtMs?: number | undefined;
   /** The version vector in a collection's token. */
   readonly seen?: readonly Dot[] | undefined;
+  readonly hashes?: CollectionVersion["hashes"];
   /** The positions of the members that the client has changed in the value that it writes. */
   readonly changed?: readonly number[] | undefined;
   /** Only runs the next step of a deletion. */

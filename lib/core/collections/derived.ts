@@ -316,8 +316,8 @@ export class DerivedRows {
       if (sign === 1) sum.addDot(this.#hasher);
       else sum.subtractDot(this.#hasher);
       const { live = 0, highest = 0 } = summary.writers.get(dot.incarnation) ?? {};
-      if (live + sign <= 0) summary.writers.delete(dot.incarnation);
-      else summary.writers.set(dot.incarnation, { live: live + sign, highest: Math.max(highest, dot.counter) });
+      if (live + sign <= 0 || dot.counter > highest) summary.writers.delete(dot.incarnation);
+      if (live + sign > 0) summary.writers.set(dot.incarnation, { live: live + sign, highest: Math.max(highest, dot.counter) });
     }
     summary.sum = sum.toHash();
     if (part === "deadline") summary.deadline = sign === 1 ? deadlineIn(siblings) : undefined;

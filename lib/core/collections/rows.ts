@@ -55,7 +55,7 @@ export interface Summary {
   /** At least the latest timestamp of a member. */
   latestMs: number;
   ends: Ends;
-  /** For each incarnation: how many of the live dots it issued, and at least the highest of their counters. */
+  /** For each incarnation: how many of the live dots it issued, and at least the highest of their counters. The latest writer is last. */
   readonly writers: Map<Incarnation, { live: number; highest: number }>;
   deadline: Deadline | undefined;
   isClearing: boolean;

@@ -6,11 +6,11 @@
  * version vector as a whole.
  */
 import type { Context } from "../data/context.ts";
-import { isCovered, type Dot, type Incarnation } from "../data/dot.ts";
+import { coverageBy, type Dot, type Incarnation } from "../data/dot.ts";
 import { dotsOf } from "../data/entry.ts";
 import { membersPrefix } from "../data/reserved-keys.ts";
 import type { CollectionType } from "../interface/collections.ts";
-import { dotsSeenIn } from "../policy/stored.ts";
+import { writesMergedIn } from "../policy/stored.ts";
 import type { Removal } from "../store/removals.ts";
 import type { Store } from "../store/store.ts";
 import { unlessCleared } from "./derived.ts";
@@ -22,19 +22,25 @@ import type { KeyState } from "./state.ts";
  * The dots for a token. The vector stops at a gap in the context, because a member in the gap has not been seen. `written`: the client's
  * own last write, which may have left no value.
  */
-export function seenDots({ summary, own }: KeyState, context: Context, written?: Dot): Dot[] {
-  const last = new Map<Incarnation, number>();
-  for (const [incarnation, { highest }] of summary?.writers ?? []) last.set(incarnation, highest);
-  for (const { incarnation, counter } of dotsSeenIn(own)) last.set(incarnation, Math.max(counter, last.get(incarnation) ?? 0));
+export function seenDots({ summary, own }: KeyState, context: Pick<Context, "contiguous">, written?: Dot): Dot[] {
+  const ofOwn = new Map<Incarnation, number>();
+  for (const { incarnation, counter } of [...dotsOf(own), ...writesMergedIn(own)])
+    ofOwn.set(incarnation, Math.max(counter, ofOwn.get(incarnation) ?? 0));
   const vector = written === undefined ? [] : [written];
-  for (const [incarnation, counter] of last) {
-    const end = context.contiguous(incarnation);
-    if (end > 0 && incarnation !== written?.incarnation) vector.push({ incarnation, counter: Math.min(counter, end) });
+  const counts: Dot[] = [];
+  /** Returns the counter up to which the vector covers the writer. */
+  const add = (incarnation: Incarnation, last: number): number => {
+    if (incarnation === written?.incarnation) return written.counter;
+    const counter = Math.min(last, context.contiguous(incarnation));
+    if (counter > 0) vector.push({ incarnation, counter });
+    return counter;
+  };
+  for (const [incarnation, last] of ofOwn) if (summary?.writers.has(incarnation) !== true) add(incarnation, last);
+  for (const [incarnation, { highest, live }] of summary?.writers ?? []) {
+    const covered = add(incarnation, Math.max(highest, ofOwn.get(incarnation) ?? 0));
+    if (covered >= highest) counts.push({ incarnation, counter: live });
   }
-  const counts = [...(summary?.writers ?? [])]
-    .filter(([incarnation, { highest }]) => isCovered(vector, { incarnation, counter: highest }))
-    .map(([incarnation, { live }]) => ({ incarnation, counter: live }));
-  return [...vector, ...counts];
+  return vector.concat(counts);
 }
 
 interface History {
@@ -48,6 +54,7 @@ interface History {
 
 /** What has become of a collection since a client's read, as far as this node's list of recent removals tells. */
 export class SinceRead {
+  readonly hasSeen: (dot: Dot) => boolean;
   readonly #store: Store;
   readonly #state: KeyState;
   readonly #seen: readonly Dot[];
@@ -57,10 +64,7 @@ export class SinceRead {
     this.#store = store;
     this.#state = state;
     this.#seen = seen;
-  }
-
-  hasSeen(dot: Dot): boolean {
-    return isCovered(this.#seen, dot);
+    this.hasSeen = coverageBy(seen);
   }
 
   /** The type that the client has read, if its members have been removed since. */
@@ -96,7 +100,7 @@ export class SinceRead {
 
   /** The ids of members that were both added and removed after the read. Only the writers that the token names give that order. */
   shortLived(): Set<string> {
-    const isLater = (dot: Dot): boolean => !this.hasSeen(dot) && this.#seen.some(({ incarnation }) => incarnation === dot.incarnation);
+    const isLater = (dot: Dot): boolean => !this.hasSeen(dot) && this.hasSeen({ ...dot, counter: 1 });
     return new Set(this.#found.all.filter(({ dot }) => isLater(dot)).map(({ key }) => placeOf(key).id));
   }
 

@@ -66,6 +66,13 @@ export function isCovered(vector: readonly Dot[], { incarnation, counter }: Dot)
   return vector.some((last) => last.incarnation === incarnation && last.counter >= counter);
 }
 
+/** Like `isCovered`, for many dots and a vector that may be long. */
+export function coverageBy(vector: readonly Dot[]): (dot: Dot) => boolean {
+  const last = new Map<Incarnation, number>();
+  for (const { incarnation, counter } of vector) last.set(incarnation, Math.max(counter, last.get(incarnation) ?? 0));
+  return ({ incarnation, counter }) => (last.get(incarnation) ?? 0) >= counter;
+}
+
 /** The display format: `00c0ffee00c0ffee:7`. */
 export function formatDot(dot: Dot): string {
   return `${formatIncarnation(dot.incarnation)}:${dot.counter}`;

@@ -10,16 +10,26 @@ const BYTES_MIN = 1_024;
 const BYTES_MAX = 512 * 1024;
 const VALUES_MAX = 16;
 
+export interface CachedParser<T> {
+  (bytes: Uint8Array): T;
+  /** For a writer, which knows what its bytes parse to. */
+  remember(bytes: Uint8Array, parsed: T): void;
+}
+
 /** `parse` must depend only on the bytes, and callers must not modify its result. */
-export function cachedParser<T>(parse: (bytes: Uint8Array) => T): (bytes: Uint8Array) => T {
+export function cachedParser<T>(parse: (bytes: Uint8Array) => T): CachedParser<T> {
   /** Most recently used first. */
   const cache: { readonly bytes: Buffer; readonly parsed: T }[] = [];
-  return (bytes) => {
-    if (bytes.length < BYTES_MIN || bytes.length > BYTES_MAX) return parse(bytes);
+  const lookUp = (bytes: Uint8Array, onMiss: typeof parse): T => {
+    if (bytes.length < BYTES_MIN || bytes.length > BYTES_MAX) return onMiss(bytes);
     const at = cache.findIndex((one) => one.bytes.equals(bytes));
-    const found = at >= 0 ? cache.splice(at, 1)[0]! : { bytes: Buffer.from(bytes), parsed: parse(bytes) };
+    const found = at >= 0 ? cache.splice(at, 1)[0]! : { bytes: Buffer.from(bytes), parsed: onMiss(bytes) };
     cache.unshift(found);
     while (cache.length > VALUES_MAX || cache.reduce((sum, one) => sum + one.bytes.length, 0) > BYTES_MAX) cache.pop();
     return found.parsed;
   };
+  const remember = (bytes: Uint8Array, parsed: T): void => {
+    lookUp(bytes, () => parsed);
+  };
+  return Object.assign((bytes: Uint8Array) => lookUp(bytes, parse), { remember });
 }

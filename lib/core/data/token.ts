@@ -49,6 +49,11 @@ export function decodeToken(digestKey: DigestKey, key: EntryKey, token: string):
   return dots;
 }
 
+export function tooManyWriters(): ConcordError {
+  const message = "the key has changed, and has had more writers than a version token can name; read it again for a new token";
+  return new ConcordError("condition-failed", message);
+}
+
 /**
  * Seals the dots in `scratch` and returns the end of the seal. Uses Chaskey, because one SHA-256 call takes longer than the rest of a
  * token.
@@ -76,14 +81,18 @@ export function seenList(held: readonly Dot[], more: readonly Dot[]): readonly D
   const [first] = held;
   if (first === undefined) return held;
   const list = [...held, first];
-  for (const dot of more) if (!includesDot(list, dot)) list.push(dot);
-  return list.length > TOKEN_DOTS_MAX ? held : list;
+  for (const dot of more) {
+    if (!includesDot(list, dot)) list.push(dot);
+    // `asRepeatable` needs room for one more.
+    if (list.length >= TOKEN_DOTS_MAX) return held;
+  }
+  return list;
 }
 
 /** The list for a client that may have to retry its write. The write's dot appears three times to mark this. */
 export function asRepeatable(list: readonly Dot[]): readonly Dot[] {
   const held = heldDots(list);
-  return held.length === 1 ? [held[0]!, held[0]!, held[0]!, ...list.slice(2, TOKEN_DOTS_MAX - 1)] : list;
+  return held.length === 1 ? [held[0]!, held[0]!, held[0]!, ...list.slice(2)] : list;
 }
 
 export function isRepeat([first, second, third]: readonly Dot[]): boolean {

@@ -10,18 +10,24 @@
  */
 import { formatDot, formatIncarnation, type Dot } from "../data/dot.ts";
 import type { Stamp } from "../data/time.ts";
-import { validateJson } from "../json/json.ts";
 import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
-import { elementsOf, propertiesOf } from "../json/json-parts.ts";
 
 interface Share {
+  readonly name: string;
   /** The counter of the dot that last changed the share. */
   readonly counter: number;
   /** Unbounded, because large shares can add up to a small total. */
   readonly sum: Decimal;
+  /** As it is stored. An increment then encodes one share, however many there are. */
+  readonly text: string;
 }
 
-type Shares = ReadonlyMap<string, Share>;
+function shareOf(name: string, counter: number, sum: Decimal): Share {
+  return { name, counter, sum, text: `"${name}":[${counter},${textOfDecimal(sum)}]` };
+}
+
+/** In the order of their names. */
+type Shares = readonly Share[];
 
 interface Base {
   /** The value that was set, minus the shares that the write had seen. */
@@ -34,19 +40,23 @@ interface Base {
 
 export interface Counter {
   readonly shares: Shares;
+  /** The sum of the shares. */
+  readonly counted: Decimal;
   readonly base: Base | undefined;
   /** The plain numbers that counting started from, by dot. Older versions recognise a starting number by this name, and count it once. */
   readonly origins: Shares;
 }
 
-export const EMPTY_COUNTER: Counter = { shares: new Map(), base: undefined, origins: new Map() };
+export const EMPTY_COUNTER: Counter = { shares: [], counted: ZERO, base: undefined, origins: [] };
 
 export function joinCounters(counters: readonly Counter[]): Counter {
   if (counters.length === 1) return counters[0]!;
   const bases = counters.flatMap(({ base }) => base ?? []);
   const latest = bases.toSorted(compareBases).at(-1);
+  const shares = joinShares(counters.map((counter) => counter.shares));
   return {
-    shares: joinShares(counters.map(({ shares }) => shares)),
+    shares,
+    counted: sumOf(shares),
     base: latest && { ...latest, generation: Math.max(...bases.map(({ generation }) => generation)) },
     origins: joinShares(counters.map(({ origins }) => origins)),
   };
@@ -55,17 +65,34 @@ export function joinCounters(counters: readonly Counter[]): Counter {
 function joinShares(lists: readonly Shares[]): Shares {
   const joined = new Map<string, Share>();
   for (const shares of lists) {
-    for (const [name, share] of shares) if (share.counter > (joined.get(name)?.counter ?? 0)) joined.set(name, share);
+    for (const share of shares) if (share.counter > (joined.get(share.name)?.counter ?? 0)) joined.set(share.name, share);
   }
-  return joined;
+  return [...joined.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** The index of the first share whose name is not less than this one. */
+function placeOf(shares: Shares, name: string): number {
+  let low = 0;
+  for (let high = shares.length; low < high;) {
+    const middle = (low + high) >> 1;
+    if (shares[middle]!.name < name) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Replaces the share of that name, if there is one. */
+function withShare(shares: Shares, share: Share): Shares {
+  const at = placeOf(shares, share.name);
+  return shares.toSpliced(at, shares[at]?.name === share.name ? 1 : 0, share);
 }
 
 function compareBases(a: Base, b: Base): number {
   return Number(a.order - b.order) || Number(subtract(a.offset, b.offset).units);
 }
 
-export function totalOf({ base, shares }: Counter): Decimal {
-  return addDecimals(base?.offset ?? ZERO, sumOf(shares));
+export function totalOf({ base, counted }: Counter): Decimal {
+  return addDecimals(base?.offset ?? ZERO, counted);
 }
 
 /**
@@ -74,9 +101,10 @@ export function totalOf({ base, shares }: Counter): Decimal {
  */
 export function addToCounter(counter: Counter, dot: Dot, by: Decimal): Counter {
   const writer = formatIncarnation(dot.incarnation);
-  const own = [...counter.shares].filter(([name]) => name.startsWith(writer)).sort(([, a], [, b]) => b.counter - a.counter);
-  const [name, share] = own[0] ?? [`${writer}:${SHARE_NAMES_FROM + dot.counter}`, undefined];
-  return { ...counter, shares: new Map(counter.shares).set(name, { counter: dot.counter, sum: addDecimals(share?.sum ?? ZERO, by) }) };
+  const { shares, counted } = counter;
+  const [own] = shares.slice(placeOf(shares, writer), placeOf(shares, `${writer}~`)).sort((a, b) => b.counter - a.counter);
+  const share = shareOf(own?.name ?? `${writer}:${SHARE_NAMES_FROM + dot.counter}`, dot.counter, addDecimals(own?.sum ?? ZERO, by));
+  return { ...counter, shares: withShare(shares, share), counted: addDecimals(counted, by) };
 }
 
 /** The new base outranks the one that it replaces, whatever the clocks say. */
@@ -84,7 +112,7 @@ export function setCounter(counter: Counter, stamp: Stamp, value: Decimal): Coun
   const { order = 0n, generation = 0 } = counter.base ?? {};
   const stamped = BigInt(stamp.ms) * 0x10000n + BigInt(stamp.tick);
   const base = {
-    offset: subtract(value, sumOf(counter.shares)),
+    offset: subtract(value, counter.counted),
     order: stamped > order ? stamped : order + 1n,
     generation: Math.min(Math.max(generation + 1, Math.floor(stamp.ms / 1000)), GENERATION_MAX),
   };
@@ -93,12 +121,12 @@ export function setCounter(counter: Counter, stamp: Stamp, value: Decimal): Coun
 
 /** A plain number is a counter that was set before any increment. */
 export function counterFrom(dot: Dot, stamp: Stamp, value: Decimal): Counter {
-  return setCounter({ ...EMPTY_COUNTER, origins: new Map([[formatDot(dot), { counter: dot.counter, sum: value }]]) }, stamp, value);
+  return setCounter({ ...EMPTY_COUNTER, origins: [shareOf(formatDot(dot), dot.counter, value)] }, stamp, value);
 }
 
 /** The latest write of each writer that the counter includes, as formatted dots. */
 export function writesIn({ shares, origins }: Counter): string[] {
-  return [...shares, ...origins].map(([name, { counter }]) => `${name.slice(0, 16)}:${counter}`);
+  return [...shares, ...origins].map(({ name, counter }) => `${name.slice(0, 16)}:${counter}`);
 }
 
 /** Above any dot's counter, so the name of a share never equals that of an origin. */
@@ -113,43 +141,52 @@ export const BASE_SHARES = [ORDER, BALANCE];
 
 /** `{"shares":{"<name>":[<counter>,<sum>],…}}`. The sums add up to the counter's value. */
 export function encodeCounter({ shares, base, origins }: Counter): string {
-  const all = new Map([...shares, ...origins]);
+  const others = [...origins];
   const rest = base && subtract(base.offset, sumOf(origins));
   if (base !== undefined && rest !== undefined && (base.order > 0n || rest.units !== 0n)) {
     const order = { units: base.order, places: 0 };
-    all.set(ORDER, { counter: base.generation, sum: order }).set(BALANCE, { counter: base.generation, sum: subtract(rest, order) });
+    others.push(shareOf(ORDER, base.generation, order), shareOf(BALANCE, base.generation, subtract(rest, order)));
   }
-  const texts = [...all].map(([name, { counter, sum }]) => `"${name}":[${counter},${textOfDecimal(sum)}]`).sort();
-  return `{"shares":{${texts.join(",")}}}`;
+  const texts = others.reduce(withShare, shares).map(({ text }) => text);
+  return START + texts.join(",") + END;
 }
 
 /** Undefined if the text is not an encoded counter. */
 export function decodeCounter(text: string): Counter | undefined {
-  const checked = validateJson(text);
-  const [only, ...others] = checked.ok ? (propertiesOf(checked.text) ?? []) : [];
-  if (only?.name !== '"shares"' || others.length > 0) return undefined;
-  const shares = new Map<string, Share>();
-  const origins = new Map<string, Share>();
-  const register = new Map<string, Share>();
-  for (const { name: quoted, value } of propertiesOf(only.value) ?? []) {
-    const [counter = "", sum = "", ...more] = elementsOf(value) ?? [];
-    const number = decimalOf(sum);
-    if (!NAME.test(quoted) || !COUNTER.test(counter) || number === undefined || more.length > 0) return undefined;
-    const name = quoted.slice(1, -1);
+  const all = decodeShares(text);
+  if (all === undefined) return undefined;
+  const [shares, origins, register]: [Share[], Share[], Share[]] = [[], [], []];
+  for (const share of all) {
+    const { name } = share;
     const isOrigin = name.length > 16 && Number(name.slice(17)) < SHARE_NAMES_FROM;
-    (BASE_SHARES.includes(name) ? register : isOrigin ? origins : shares).set(name, { counter: Number(counter), sum: number });
+    (BASE_SHARES.includes(name) ? register : isOrigin ? origins : shares).push(share);
   }
-  if (register.size + origins.size === 0) return { shares, base: undefined, origins };
-  const { counter: generation = 1, sum: order = ZERO } = register.get(ORDER) ?? {};
-  return { shares, base: { offset: addDecimals(sumOf(register), sumOf(origins)), order: order.units, generation }, origins };
+  const { counter: generation = 1, sum: order = ZERO } = register.find(({ name }) => name === ORDER) ?? {};
+  const base = { offset: addDecimals(sumOf(register), sumOf(origins)), order: order.units, generation };
+  return { shares, counted: sumOf(shares), base: shares.length === all.length ? undefined : base, origins };
 }
 
-const NAME = /^"[0-9a-f]{16}(:[1-9][0-9]{0,9})?"$/;
-const COUNTER = /^[1-9][0-9]{0,9}$/;
+const START = '{"shares":{';
+const END = "}}";
+const SHARE = /("([0-9a-f]{16}(?::[1-9][0-9]{0,9})?)":\[([1-9][0-9]{0,9}),([^\]]+)\])(?:,(?=")|$)/y;
+
+/** Every release writes this form without white space. */
+function decodeShares(json: string): Shares | undefined {
+  if (!json.startsWith(START) || !json.endsWith(END)) return undefined;
+  const list = json.slice(START.length, -END.length);
+  const shares: Share[] = [];
+  for (SHARE.lastIndex = 0; SHARE.lastIndex < list.length;) {
+    const found = SHARE.exec(list);
+    const sum = decimalOf(found?.[4] ?? "");
+    if (found === null || sum === undefined) return undefined;
+    shares.push({ name: found[2]!, counter: Number(found[3]), sum, text: found[1]! });
+  }
+  return shares.every(({ name }, at) => at === 0 || shares[at - 1]!.name < name) ? shares : joinShares([shares]);
+}
 
 function sumOf(shares: Shares): Decimal {
   let total = ZERO;
-  for (const { sum } of shares.values()) total = addDecimals(total, sum);
+  for (const { sum } of shares) total = addDecimals(total, sum);
   return total;
 }
 

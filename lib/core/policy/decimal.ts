@@ -12,10 +12,12 @@ export const ZERO: Decimal = { units: 0n, places: 0 };
 const DIGITS_MAX = 40;
 export const PLACES_MAX = 20;
 
+const SMALL_INTEGER = /^-?[1-9]\d{0,14}$/;
 const NUMBER = /^(-?(?:0|[1-9]\d{0,39}))(?:\.(\d{1,40}))?(?:[eE]([+-]?\d{1,2}))?$/;
 
 /** Parses a number; undefined if the text is not a number or has too many digits. */
 export function decimalOf(text: string): Decimal | undefined {
+  if (SMALL_INTEGER.test(text)) return { units: BigInt(Number(text)), places: 0 };
   const found = NUMBER.exec(text);
   if (found === null) return undefined;
   const [, whole = "", fraction = "", exponent = "0"] = found;

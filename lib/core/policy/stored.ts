@@ -23,7 +23,7 @@ import {
 } from "./counter.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
 import { CONTENT_TYPE_PREFIX, type PartsPolicy, type PolicyName } from "./names.ts";
-import { heldDots, hasMoreThanHeld, seenList } from "../data/token.ts";
+import { heldDots, hasMoreThanHeld, seenList, TOKEN_DOTS_MAX, tooManyWriters } from "../data/token.ts";
 import {
   decodeParts,
   encodeParts,
@@ -114,8 +114,13 @@ const COUNTER: StoredFormat = {
   },
 };
 
+/** A counter has a share for each incarnation that has incremented it. */
+const parseCounter = cachedParser((value) => decodeCounter(textOf({ value })));
+
 function storeCounter(counter: Counter): Stored {
-  return { contentType: COUNTER_TYPE, value: bytesOf(encodeCounter(counter)) };
+  const value = bytesOf(encodeCounter(counter));
+  parseCounter.remember(value, counter);
+  return { contentType: COUNTER_TYPE, value };
 }
 
 /** A number with a fraction that a counter would show with the same digits; undefined for any other value. */
@@ -222,7 +227,7 @@ function counterOf(siblings: Siblings): Counter | undefined {
 }
 
 function readCounter(sibling: Sibling): Counter | undefined {
-  if (sibling.contentType === COUNTER_TYPE) return decodeCounter(textOf(sibling));
+  if (sibling.contentType === COUNTER_TYPE) return parseCounter(sibling.value);
   const number = plainNumberIn(sibling);
   // Use the original dot, so that copies from concurrent touches count as one number.
   return number && counterFrom(sibling.touched?.original ?? sibling.dot, sibling.stamp, number);
@@ -341,12 +346,24 @@ export function seenOf(sibling: Sibling): string[] | undefined {
 export function dotsSeenIn(siblings: Siblings): readonly Dot[] {
   const held = dotsOf(siblings);
   if (siblings.every(({ contentType, touched }) => contentType === "" && touched === undefined)) return held;
+  const more = writesMergedIn(siblings);
+  return more.length === 0 ? held : seenList(held, more);
+}
+
+/** The earlier writes that a reader of these siblings has seen with them. */
+export function writesMergedIn(siblings: Siblings): Dot[] {
   const more: Dot[] = [];
   for (const sibling of siblings) {
     if (sibling.touched !== undefined) more.push(sibling.touched.original);
     if (mergesByParts(sibling)) more.push(...dotsSeen(sibling));
   }
-  return more.length === 0 ? held : seenList(held, more);
+  return more;
+}
+
+/** Throws `condition-failed` if the token had no room for the writers of the parts, and the value that it names has been replaced. */
+export function checkPartsToken(dots: readonly Dot[], held: Siblings): void {
+  if (hasMoreThanHeld(dots) || dots.every((dot) => includesDot(dotsOf(held), dot))) return;
+  if (held.some((sibling) => mergesByParts(sibling) && vectorOf(sibling).length > VECTOR_DOTS_MAX)) throw tooManyWriters();
 }
 
 export function mergesByParts(sibling: Sibling): boolean {
@@ -354,8 +371,21 @@ export function mergesByParts(sibling: Sibling): boolean {
   return policy === "fields" || policy === "union";
 }
 
-/** Parses only the start of the text. Parsing all of it would take longer than the rest of the read. */
+/** Leaves half of a token to other siblings. */
+const VECTOR_DOTS_MAX = TOKEN_DOTS_MAX / 2;
+
+/** The value's version vector. Of a long one, only the writers that have left a part or a record of a removal. */
 function dotsSeen(sibling: Sibling): Dot[] {
+  const vector = vectorOf(sibling);
+  if (vector.length <= VECTOR_DOTS_MAX) return vector;
+  const { parts = [], removed = [] } = FIELDS.read(sibling) ?? UNION.read(sibling) ?? {};
+  const traces = [sibling.dot, ...parts.map(({ dot }) => dot), ...removed.map(({ by }) => by)];
+  const writers = new Set(traces.map(({ incarnation }) => incarnation));
+  return vector.filter(({ incarnation }) => writers.has(incarnation));
+}
+
+/** Parses only the start of the text. Parsing all of it would take longer than the rest of the read. */
+function vectorOf(sibling: Sibling): Dot[] {
   const [, names = ""] = /^\{"seen":\{([^}]*)\}/.exec(textOf(sibling)) ?? [];
   return names.split(",").flatMap((pair) => readDot(pair.slice(0, 18), pair.slice(19)) ?? []);
 }

@@ -24,7 +24,7 @@ import {
 } from "../policy/policy.ts";
 import { NAME_BYTES_MAX, storedName } from "../data/codec.ts";
 import { ttlFrom, ttlOf, winningTtl, type TtlMark } from "../data/ttl-version.ts";
-import { fractionIn, isStored, plainNumberIn, policyHeld } from "../policy/stored.ts";
+import { checkPartsToken, fractionIn, isStored, plainNumberIn, policyHeld } from "../policy/stored.ts";
 import type { Policies, PolicyName } from "../policy/names.ts";
 import { checkPolicyWriteCapacity, checkWriteCapacity } from "./capacity.ts";
 import { allSeenDots } from "../data/token.ts";
@@ -124,6 +124,7 @@ export function checkWrite(planned: PlannedWrite, alongside: readonly Uint8Array
   const { increment: by, increments } = input;
   const problem = by === undefined ? increments && incrementFieldsError(held, increments, nowMs) : incrementError(held, by);
   if (problem !== undefined) throw new ConcordError("invalid", problem);
+  if (input.observed !== undefined && mergingPolicy(planned) !== undefined) checkPartsToken(input.observed, held);
   if (mergingPolicy(planned) !== undefined) checkPolicyWriteCapacity(held, input.value, alongside);
   else checkWriteCapacity(input.observed === undefined ? NO_SIBLINGS : remove(before, input.observed), input.value, alongside);
 }

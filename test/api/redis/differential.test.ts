@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
 import { BINARY_KEY_BYTES } from "../../../lib/core/data/binary-keys.ts";
+import { ageWithEachBatch, MANY_RESTARTS } from "../../support/aging.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { SEED, holdsAsync } from "../../support/property.ts";
 import { findMismatches, startRedisServer } from "./compare.ts";
@@ -89,6 +90,23 @@ test("random programs with bits and HyperLogLogs get the same replies", async (t
   const [redis, node] = await (await startBoth(t))();
   const property = fc.asyncProperty(anyBinaryProgram, (program) => assertSame(redis, node, program));
   await holdsAsync(t, property, { numRuns: RUNS, unbiased: true });
+});
+
+test("random programs get the same replies with a new incarnation for each command, also on keys that many have written", async (t) => {
+  ageWithEachBatch(t);
+  const [redis, node] = await (await startBoth(t))();
+  let last: Promise<unknown> = Promise.resolve();
+  const oneByOne: Send = (...words) => {
+    const reply = last.then(() => node(...words));
+    last = reply;
+    return reply;
+  };
+  const programs = fc.oneof(anyProgram, anyOrderedProgram, anyStreamProgram, anyGroupProgram);
+  const after = (past: Step[]) => fc.asyncProperty(programs, (program) => assertSame(redis, oneByOne, [...past, ...program]));
+  const writesOf = (n: number) => `INCR a; HINCRBY h f 1; HSET h f${n} 1; SADD s m${n}; RPUSH l ${n}; ZADD z ${n} m${n}; XADD x 0-${n} f 1`;
+  const past = Array.from({ length: MANY_RESTARTS }, (_, n) => programOf(writesOf(n + 1))).flat();
+  await holdsAsync(t, after([]), { numRuns: RUNS, unbiased: true });
+  await holdsAsync(t, after(past), { numRuns: 6, unbiased: true });
 });
 
 const CORNER_CASES = [

@@ -1,14 +1,14 @@
 /** A client that keeps the wire type of each reply, which the usual libraries hide. Strings have one character for each byte. */
 import { once } from "node:events";
 import { connect } from "node:net";
-import type { ExecutionContext } from "ava";
+import type { Teardown } from "../../support/teardown.ts";
 
 /** A scalar is its type sign and its text, such as `+OK`, `:1` or `$hello`. The three nulls are `nil $`, `nil *` and `nil _`. */
 export type Resp = string | { readonly type: string; readonly items: readonly Resp[] };
 
 export type Send = (...words: readonly string[]) => Promise<Resp>;
 
-export async function connectResp(t: ExecutionContext, port: number): Promise<Send> {
+export async function connectResp(t: Teardown, port: number): Promise<Send> {
   const socket = connect({ port, host: "127.0.0.1", noDelay: true }).setEncoding("latin1");
   await once(socket, "connect");
   t.teardown(() => socket.destroy());
@@ -37,7 +37,7 @@ export async function connectResp(t: ExecutionContext, port: number): Promise<Se
 export type SendLine = (line: string) => Promise<string>;
 
 /** A client for words without spaces, whose replies are text such as `[$a :1]`. */
-export async function connectLines(t: ExecutionContext, port: number): Promise<SendLine> {
+export async function connectLines(t: Teardown, port: number): Promise<SendLine> {
   const send = await connectResp(t, port);
   const shown = (reply: Resp): string => (typeof reply === "string" ? reply : `[${reply.items.map(shown).join(" ")}]`);
   return (line) => send(...line.split(" ")).then(shown);

@@ -1,0 +1,136 @@
+/** A write with a version token gives the same result however many incarnations have written the key, or is refused. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { META } from "../../../lib/core/data/layout.ts";
+import { MANY_RESTARTS } from "../../support/aging.ts";
+import { createDrivenNode, type DrivenNode } from "../../support/driven-nodes.ts";
+import { holdsAsync } from "../../support/property.ts";
+import { change, jsonAt, push, remove, restarted, set, startNodes, write } from "./support.ts";
+
+const restart = ({ node }: DrivenNode) => node.replica.store.rotateIncarnation();
+const tokenAt = ({ kv }: DrivenNode) => kv.get("k")!.token;
+const put = (node: DrivenNode, value: unknown, token?: string) =>
+  write(node, { value: Buffer.from(JSON.stringify(value)), ...(token && { token }) });
+const REFUSED = { code: "condition-failed", message: /more writers than a version token can name/ };
+
+async function fill(node: DrivenNode, type: "set" | "list", count: number, isOld = true): Promise<DrivenNode> {
+  for (let n = 0; n < count; n++) {
+    if (isOld) restart(node);
+    await change(node, type, type === "set" ? set(`m${n}`) : push(`m${n}`));
+  }
+  return node;
+}
+
+for (const count of [64, 65, 128, 129, MANY_RESTARTS])
+  test(`with ${count} writers, a token appends one element, and deletes all that it has seen`, async (t) => {
+    const node = await fill(await createDrivenNode("a"), "list", count);
+    const longer = [...(jsonAt(node) as string[]), "new"];
+    t.is(tokenAt(node).includes("="), count > 64);
+    await put(node, longer, tokenAt(node));
+    t.deepEqual(jsonAt(node), longer);
+    const token = tokenAt(node);
+    restart(node);
+    await change(node, "list", push("unseen"));
+    await write(node, { token });
+    t.deepEqual(jsonAt(node), ["unseen"]);
+  });
+
+test("an old set gives what a young one gives, unless a member of an omitted writer has changed", async (t) => {
+  const member = fc.nat(99).map((n) => `m${n}`);
+  const between = fc.array(fc.record({ member, adds: fc.boolean(), restarts: fc.boolean() }), { maxLength: 3 });
+  const edit = fc.option(fc.record({ removed: fc.array(member), added: fc.array(member) }));
+  const property = fc.asyncProperty(fc.integer({ min: 60, max: 80 }), between, edit, async (count, steps, edited) => {
+    const play = async (isOld: boolean) => {
+      const node = await fill(await createDrivenNode("a"), "set", count, isOld);
+      const [read, token] = [jsonAt(node) as string[], tokenAt(node)];
+      for (const step of steps) {
+        if (step.restarts) restart(node);
+        await change(node, "set", step.adds ? set(step.member) : remove(step.member));
+      }
+      if (edited === null) await write(node, { token });
+      else await put(node, [...new Set([...read.filter((name) => !edited.removed.includes(name)), ...edited.added])], token);
+      return (jsonAt(node) as string[] | undefined)?.toSorted();
+    };
+    const touchesOmitted = steps.some((step) => Number(step.member.slice(1)) <= count - 64);
+    const young = await play(false);
+    const old = await play(true).catch((error: Error) => {
+      if (touchesOmitted && REFUSED.message.test(error.message)) return young;
+      throw error;
+    });
+    assert.deepEqual(old, young);
+  });
+  await holdsAsync(t, property, { numRuns: 60 });
+});
+
+test("a write is refused if an omitted writer's member is gone, but a read is not, and a deletion can be repeated", async (t) => {
+  const node = await fill(await createDrivenNode("a"), "set", MANY_RESTARTS);
+  const [read, token] = [jsonAt(node) as string[], tokenAt(node)];
+  await change(node, "set", remove("m5"));
+  await t.throwsAsync(put(node, read, token), REFUSED);
+  t.is(await node.kv.refresh("k", { copies: 1, token }), 1);
+  t.is(node.kv.get("k")!.collection!.count, MANY_RESTARTS - 1);
+  const fresh = { token: tokenAt(node) };
+  t.deepEqual([await write(node, fresh), await write(node, fresh)], [true, false]);
+});
+
+test("a token never removes what an omitted writer has added after the read", async (t) => {
+  const { nodes, heal } = await startNodes(2);
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
+  await change(a, "set", set("first"));
+  await heal();
+  await change(b, "set", set("early"));
+  await heal();
+  const token = tokenAt(await fill(a, "set", MANY_RESTARTS));
+  await change(b, "set", remove("early"), set("late"));
+  await heal();
+  await t.throwsAsync(write(a, { token }), REFUSED);
+});
+
+test("a token works on a node that has got the members by a repair, and never saw the removed ones", async (t) => {
+  const { nodes, cut, heal } = await startNodes(2);
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
+  cut();
+  for (let n = 0; n < MANY_RESTARTS; n++) {
+    restart(a);
+    await change(a, "set", set(`m${n}`), set("passing"));
+    await change(a, "set", remove("passing"));
+  }
+  await heal();
+  await write(b, { token: tokenAt(a) });
+  t.is(jsonAt(b), undefined);
+});
+
+test("a token covers the members behind the gaps of a rebuilt store", async (t) => {
+  const before = await fill(await createDrivenNode("a"), "set", 5, false);
+  await change(before, "set", remove("m1"));
+  const node = await restarted(before, (row) => row !== META);
+  await write(node, { token: tokenAt(node) });
+  t.is(jsonAt(node), undefined);
+});
+
+test("an object that many incarnations have written still merges by fields", async (t) => {
+  const node = await createDrivenNode("a", { merge: ["k=fields"] });
+  for (let n = 1; n <= MANY_RESTARTS; n++) {
+    restart(node);
+    await put(node, { theirs: 0, dropped: 0, n });
+  }
+  const token = tokenAt(node);
+  await put(node, { theirs: 1, dropped: 0, n: MANY_RESTARTS });
+  await put(node, { theirs: 0, n: 0 }, token);
+  t.deepEqual(jsonAt(node), { theirs: 1, n: 0 });
+});
+
+test("a union with more live writers than a token can name refuses only an outdated token", async (t) => {
+  const node = await createDrivenNode("a", { merge: ["k=union"] });
+  const elements: number[] = [];
+  while (elements.push(elements.length) <= MANY_RESTARTS) {
+    restart(node);
+    await put(node, elements);
+  }
+  const token = tokenAt(node);
+  await put(node, elements);
+  await t.throwsAsync(put(node, [1], token), REFUSED);
+  await put(node, [1], tokenAt(node));
+  t.deepEqual(jsonAt(node), [1]);
+});
