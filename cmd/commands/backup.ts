@@ -5,6 +5,7 @@ import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "../cli/exit.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
+import { createProgress } from "./files/progress.ts";
 import { printable } from "../cli/terminal.ts";
 import { followLinks, namesStream, toFile, toOutput, type Target } from "./files/target.ts";
 import { bytesText, counted } from "./status.ts";
@@ -44,11 +45,15 @@ export const backup = createCommand({
     const name = isStdout ? "standard output" : file;
     const outcome = isStdout ? "the output is incomplete" : `${file} was not written`;
     const contents = new Contents();
+    const progress = createProgress("backup", stderr, "records");
+    let records = 0;
     const bytes = await untilInterrupted(outcome, (signal) =>
       withClient(connection, async (client) => {
         const pieces = async function* (): AsyncGenerator<Uint8Array> {
           for await (const piece of piecesIn(client.backup({ signal }))) {
             contents.add(piece);
+            records += piece.rows.length;
+            progress.show("copying", records);
             yield piece.bytes;
           }
         };
@@ -56,7 +61,7 @@ export const backup = createCommand({
           throw failureOf(error, outcome);
         });
       }),
-    );
+    ).finally(progress.clear);
     const { node, begun, warning, lostKeys } = contents.report();
     const result = json ? JSON.stringify({ file, bytes, node, begun, warning }) : `${name}: ${bytesText(bytes)} from ${printable(node)}`;
     (isStdout ? stderr : stdout).write(`${result}\n`);

@@ -3,6 +3,7 @@ import type { Client, NodeReport } from "../../lib/client/sdk/client.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure } from "../cli/exit.ts";
+import { withProgress, type OnRecords } from "./files/progress.ts";
 import { bytesText } from "./status.ts";
 
 const POLL_MS = 100;
@@ -20,8 +21,8 @@ export const compact = createCommand({
   ],
   args: { json: { type: "boolean", description: "Prints the sizes as JSON." }, ...CLIENT_FLAGS },
   examples: [["concord compact --node=http://localhost:8002", "compact the node on port 8002"]],
-  async run({ json, ...connection }, { stdout }) {
-    const result = await withClient(connection, compactNode);
+  async run({ json, ...connection }, { stdout, stderr }) {
+    const result = await withProgress("compact", stderr, (show) => withClient(connection, (client) => compactNode(client, show)));
     const { bytesBefore, bytesAfter, why } = result;
     if (bytesAfter === undefined) throw new Failure(EXIT.refused, `the file was not compacted: ${why}`);
     stdout.write(json ? `${JSON.stringify(result)}\n` : `${bytesText(bytesBefore)} before, ${bytesText(bytesAfter)} now\n`);
@@ -30,7 +31,7 @@ export const compact = createCommand({
 });
 
 /** Polls the status until it reports the compaction with our number, or a later one. */
-async function compactNode(client: Client): Promise<CompactionResult> {
+async function compactNode(client: Client, show: OnRecords): Promise<CompactionResult> {
   const number = await client.compact();
   for (let upMs = 0; ;) {
     const { compaction, stopped, uptimeMs } = await client.status();
@@ -38,6 +39,7 @@ async function compactNode(client: Client): Promise<CompactionResult> {
     if (stopped !== undefined) throw new Failure(EXIT.storage, `the node has stopped: ${stopped}`);
     if (uptimeMs < upMs) throw new Failure(EXIT.refused, "the node restarted before the compaction finished; its file is unchanged");
     upMs = uptimeMs;
+    if (compaction?.records !== undefined) show("copying", compaction.records);
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }

@@ -8,6 +8,7 @@ import { EXIT, Failure, filesFailure, usageFailure } from "../cli/exit.ts";
 import type { Tally } from "./files/load.ts";
 import { namesStream } from "./files/target.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
+import { createProgress, type Progress } from "./files/progress.ts";
 import { printable } from "../cli/terminal.ts";
 import { counted } from "./status.ts";
 
@@ -71,24 +72,23 @@ export const restore = createCommand({
     const isStdin = await namesStream(file, stdin);
     if (isStdin && stdin.isTTY === true)
       throw usageFailure("standard input is a terminal: name a file, or pipe a backup into this command");
+    const progress = createProgress("restore", stderr, "records");
+    const onProgress = progress.show;
     const sourceOf = (stopping: AbortSignal) => {
-      if (!isStdin) return { file, stopping };
-      return { file: "standard input", stopping, input: stdin instanceof Readable ? addAbortSignal(stopping, stdin) : stdin };
+      if (!isStdin) return { file, stopping, onProgress };
+      return { file: "standard input", stopping, onProgress, input: stdin instanceof Readable ? addAbortSignal(stopping, stdin) : stdin };
     };
     if (!isStdin && (await stat(file).catch(() => undefined))?.isDirectory() === true) {
       if ((node ?? share) !== undefined || dryRun) throw usageFailure(`${file} is a folder, which can only be rescued whole, with --data`);
-      return rescue(file, data, json, stdout);
+      return rescue(file, data, json, stdout, progress);
     }
     if (node !== undefined) {
       const { restoreInto } = await import("./restore-into.ts");
-      const onWait = (why: string): void => {
-        stderr.write(`concord restore: ${printable(why)}; waiting\n`);
-      };
       const tally = await untilInterrupted("run the same command again to continue", (stopping) =>
         withClient({ node, ...connection }, (client) =>
-          restoreInto(client, { ...sourceOf(stopping), prefix, overwrites: overwrite, dryRun, onWait }),
+          restoreInto(client, { ...sourceOf(stopping), prefix, overwrites: overwrite, dryRun, onWait: progress.logWait }),
         ),
-      );
+      ).finally(progress.clear);
       const { new: added, changed, equal, kept, refused, rejections } = tally;
       stdout.write(
         json ? `${JSON.stringify({ new: added, changed, equal, kept, refused, ...(dryRun && { dryRun }) })}\n` : writtenText(tally, dryRun),
@@ -105,7 +105,7 @@ export const restore = createCommand({
       (dryRun ? checkBackup : restoreBackup)({ ...sourceOf(stopping), folder: data, share: part }).catch((error: unknown) => {
         throw filesFailure(error);
       }),
-    );
+    ).finally(progress.clear);
     const origin = `${share === undefined ? "" : `share ${share} of `}the backup of ${printable(restored.node)} from ${timeOf(restored)}`;
     const text = dryRun ? `${file}: ${origin} is intact, with ${keysIn(restored)}` : `${data}: restored ${origin}`;
     stdout.write(`${json ? JSON.stringify({ ...restored, ...(dryRun ? { dryRun } : { data }) }) : text}\n`);
@@ -128,13 +128,19 @@ function warningsOf({ lostKeys, warning }: BackupReport): string[] {
   return warning === undefined ? loss : [...loss, `when the backup was made, ${warning}`];
 }
 
-async function rescue(from: string, data: string, json: boolean, stdout: { write(text: string): unknown }): Promise<number> {
+async function rescue(
+  from: string,
+  data: string,
+  json: boolean,
+  stdout: { write(text: string): unknown },
+  progress: Progress,
+): Promise<number> {
   const { rescueFolder } = await import("../../lib/storage/backup/rescue.ts");
   const rescued = await untilInterrupted(`${data} is unchanged`, (stopping) =>
-    rescueFolder({ from, folder: data, stopping }).catch((error: unknown) => {
+    rescueFolder({ from, folder: data, stopping, onProgress: progress.show }).catch((error: unknown) => {
       throw filesFailure(error);
     }),
-  );
+  ).finally(progress.clear);
   const { values } = rescued;
   const lost = [...rescued.lost].sort();
   const warnings = [...rescued.warnings];

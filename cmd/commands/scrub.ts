@@ -6,6 +6,7 @@ import type { Client, NodeReport } from "../../lib/client/sdk/client.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure } from "../cli/exit.ts";
+import { withProgress, type OnRecords } from "./files/progress.ts";
 import { scrubOf, waitingOf } from "./status.ts";
 import { createPaint } from "../cli/terminal.ts";
 
@@ -31,15 +32,15 @@ export const scrub = createCommand({
     ["concord scrub --node=http://localhost:8002 --json", "scrub another node and print JSON"],
     ['concord serve --port=8001 --peers= --scrub="0 3 * * *"', "schedule a scrub for 03:00 UTC every night"],
   ],
-  async run({ json, ...connection }, { stdout }) {
-    const report = await withClient(connection, scrubNode);
+  async run({ json, ...connection }, { stdout, stderr }) {
+    const report = await withProgress("scrub", stderr, (show) => withClient(connection, (client) => scrubNode(client, show)));
     stdout.write(json ? `${JSON.stringify(report, undefined, 2)}\n` : renderScrub(report, createPaint(stdout)));
     return report.waiting > 0 ? EXIT.keyMissing : EXIT.done;
   },
 });
 
 /** Also waits for a scrub that follows the requested one, because it may find more damage. */
-export async function scrubNode(client: Pick<Client, "scrub" | "status">): Promise<Scrub> {
+export async function scrubNode(client: Pick<Client, "scrub" | "status">, show?: OnRecords): Promise<Scrub> {
   const number = await client.scrub();
   const startedMs = performance.now();
   let endedMs: number | undefined;
@@ -52,6 +53,7 @@ export async function scrubNode(client: Pick<Client, "scrub" | "status">): Promi
     } else if (view.running === undefined && performance.now() - startedMs > REFILL_WITHIN_MS) {
       throw new Failure(EXIT.refused, "the node is not running the requested scrub; it may have restarted");
     }
+    if (view.records !== undefined) show?.("checking", view.records);
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }

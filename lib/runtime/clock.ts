@@ -14,3 +14,7 @@ export function afterAtLeast(afterMs: number, run: () => void): void {
     else run();
   }, Math.ceil(afterMs));
 }
+
+export function stopwatch(): number {
+  return performance.now();
+}

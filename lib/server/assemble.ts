@@ -4,7 +4,7 @@
  * Everything is built in dependency order: replica, driver, store, modes, keyspace, protocols, reports.
  */
 import { createRequire } from "node:module";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import type { AgreementBackend } from "../agree/member/backend.ts";
 import { runCommandLine } from "../api/commands/cli-syntax.ts";
 import { createGrpcEndpoint } from "../api/grpc/handler.ts";
@@ -29,7 +29,8 @@ import { createClusterKv } from "../core/routing/cluster-kv.ts";
 import { adaptRouter } from "../core/routing/own-router.ts";
 import { Keyspace } from "../core/routing/keyspace.ts";
 import type { BrokerAccess } from "../net/mqtt/link.ts";
-import { afterAtLeast } from "../runtime/clock.ts";
+import { Pace } from "../core/pace.ts";
+import { stopwatch, afterAtLeast } from "../runtime/clock.ts";
 import { createCronSchedule, createCronTicker } from "../runtime/cron.ts";
 import type { CopiedStorage } from "../storage/backup/online-copy.ts";
 import type { DiskStorage } from "../storage/disk.ts";
@@ -113,7 +114,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const view = resources.data.ring && modes.ring!.partitionedView(resources.data.ring.stores);
   const follow = agreement && ((onPoll: () => void) => modes.agreed!.followAgreed({ agreement, router: agreed.router }, onPoll));
   const observer = createObserver({ node, replica, kv, clock, view, follow, forwards: primary });
-  const backups = { plan: options.backups, agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
+  const backups = { rest: core.rest, plan: options.backups, agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
   const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, fail: core.fail, completeness, ...backups });
   const mayStop = createMayStop({ node, clock, parts }, options.folder);
   parts.add(createLateRecords({ kv, write: (operations) => keyspace.write(operations, { client: THIS_PROCESS }) }));
@@ -200,7 +201,10 @@ function addModes(resources: Resources, core: Core, options: NodeOptions) {
   const primary = modes.primary?.primaryPartOf({ address, access, server, node, kv, round, gate, log }, options);
   const lag = modes.ring?.lagOf({ node, publish, valueBytesMax, log });
   const forwarding = primary ?? modes.ring?.ringForwardingOf({ address, access, server, node, kv, gate, log }, lag, options);
-  const ring = modes.ring?.ringOperationsOf({ name, address, node, links, storage, disk, clock, folder: options.folder }, lag);
+  const ring = modes.ring?.ringOperationsOf(
+    { name, address, node, links, storage, disk, clock, rest: core.rest, folder: options.folder },
+    lag,
+  );
   const allAreKnown = () => !parts.isDiscovering;
   const agreement = modes.agreed?.createAgreement({ name, backend, replica, publish, log, allAreKnown, onRound: () => round.check() });
   const stored = forwarding?.stored ?? new Keyspace(kv);
@@ -286,8 +290,10 @@ function createCore(resources: Resources, options: NodeOptions) {
   const { pingEveryMs, timeoutMs } = replicaOptions;
   const placement = data.ring === undefined ? data.store : modes.ring!.placementOf(data.ring, options);
   const replica = new Replica(placement, replicaOptions, resources.random, clock.now(), time.time);
+  const pace = new Pace(stopwatch, (ms) => (ms === 0 ? nextTurn() : sleep(ms)));
   const node = new Node({
     replica,
+    pace,
     storage,
     clock,
     defer: (run) => {
@@ -303,8 +309,8 @@ function createCore(resources: Resources, options: NodeOptions) {
   const kv = node.primary === undefined ? withQuorumReads(ownKv, { node, later }) : ownKv;
   const fetchesOnDemand = (): boolean => firstCopy?.isIncomplete === true;
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting, fetchesOnDemand);
-  const pace = createScrubPace(node);
-  parts.add(kv, httpLinks, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
+  const scrubs = createScrubPace(node, pace.rest);
+  parts.add(kv, httpLinks, round, scrubs, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
   const { filling, completeness, guard } = watchCompleteness(resources, node, options);
   const firstCopy: KeyFetcher | undefined =
     filling && data.ring === undefined && !node.primary
@@ -317,7 +323,7 @@ function createCore(resources: Resources, options: NodeOptions) {
   let resolveFailed: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (resolveFailed = resolve));
   const fail = (cause: Error): void => {
-    pace.stop();
+    scrubs.stop();
     const error = withRecoveryAdvice(folder, cause) as Error;
     log.write("error", `this node has stopped: ${error.message}`);
     resolveFailed(error);
@@ -329,6 +335,7 @@ function createCore(resources: Resources, options: NodeOptions) {
     kv,
     httpLinks,
     round,
+    rest: pace.rest,
     clock,
     publish,
     shutdown,

@@ -30,6 +30,7 @@ import { NodeParts } from "./parts.ts";
 import { checkSentinelPort } from "./primary/voter-options.ts";
 import { dropVoters, openVoters } from "./primary/voters.ts";
 import type { RunningNode } from "./running-node.ts";
+import { stopwatch } from "../runtime/clock.ts";
 
 export type { Kv, KvEvent, KvListing, KvOperation, KvReceipt, KvValue, NodeStatus } from "../core/interface/kv.ts";
 export { parsePolicyRule, type PolicyRule } from "../core/policy/names.ts";
@@ -89,7 +90,7 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const policies = new Policies(options.merge);
     const { random } = resources;
     const id = options.folder === undefined ? undefined : await readNodeId(options.folder, random);
-    const storeOptions = { name, digestKey: DEFAULT_DIGEST_KEY, random, recentDeletionsMax: RECENT_DELETIONS_MAX, policies };
+    const storeOptions = { name, digestKey: DEFAULT_DIGEST_KEY, random, recentDeletionsMax: RECENT_DELETIONS_MAX, policies, stopwatch };
     const data = await openData(
       { storage, disk, log, storeOptions: { ...storeOptions, ...(await voters?.storeOptions(storage)) } },
       options,

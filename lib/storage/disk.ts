@@ -5,7 +5,7 @@ import { join, resolve } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import type { StorageBatch, StorageReader } from "../core/ports.ts";
 import { META } from "../core/data/layout.ts";
-import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
+import type { CompactableStorage } from "./lmdb/compaction.ts";
 import { storageError, recoveryAdvice } from "./failure.ts";
 import { ballastSize, growBallast } from "./ballast.ts";
 import { hasChunkRow, holdsChunkRows } from "./chunk-rows.ts";
@@ -59,10 +59,10 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
       failed: (cause) => whyGone() ?? storageError(folder, cause),
     });
     const whyGone = watchFiles(resolve(folder));
-    const compact = async (stopping: AbortSignal): Promise<Compaction> => {
+    const compact: DiskStorage["compact"] = async (stopping, rest) => {
       // Otherwise, rows whose deletion is only in the WAL would be copied.
       await storage.flush();
-      const compaction = await below.compact(stopping);
+      const compaction = await below.compact(stopping, rest);
       // The next write adds the second copy of each origin (lean/origins.ts).
       await storage.flush();
       return compaction;

@@ -184,7 +184,7 @@ test("a large, mostly empty file is compacted automatically, with a delay after 
       return { bytesBefore, bytesAfter: bytes };
     },
   };
-  const compactions = createCompactions({ ...common, disk, scrub: () => void calls.push("scrub") });
+  const compactions = createCompactions({ ...common, disk, rest: async () => undefined, scrub: () => void calls.push("scrub") });
   const tick = async (ms: number): Promise<string[]> => {
     pass(ms);
     compactions.onTick();
@@ -207,5 +207,7 @@ test("a large, mostly empty file is compacted automatically, with a delay after 
   bytes = 90 * MIB;
   t.deepEqual(await tick(HOUR_MS), [], "most of the file is in use");
   t.deepEqual(lines, ["could not compact the data file: a record is damaged", "compacted the data file: 100.0 MiB before, 40.0 MiB now"]);
-  t.throws(() => createCompactions({ ...common, disk: undefined, scrub: () => undefined }).begin(), { message: /in memory/ });
+  t.throws(() => createCompactions({ ...common, disk: undefined, rest: async () => undefined, scrub: () => undefined }).begin(), {
+    message: /in memory/,
+  });
 });

@@ -70,7 +70,7 @@ const durability: readonly Mutant[] = [
   {
     name: "lost entries are not detected, and the context still covers them",
     file: "lib/core/store/store-open.ts",
-    find: "const finding = isRescued || isScrubbedAtOpen(store) ? new Scrub(store).runToEnd() : undefined;",
+    find: "const finding = isRescued ? new Scrub(store).runToEnd() : scrubIfSmall(store);",
     replace: "const finding = undefined;",
   },
 ];

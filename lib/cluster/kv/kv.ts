@@ -91,6 +91,7 @@ export function createKv(deps: KvDeps): NodeKv {
   let lastAnswered: SentTotal | undefined;
 
   const read = (key: EntryKey): Siblings => {
+    node.noteRequest();
     const store = stores.storeOf(key);
     const storage = stores.readerOf(key);
     const record = rejectIfDamaged(node, () => storage.get(entryAt(key)));
@@ -126,6 +127,7 @@ export function createKv(deps: KvDeps): NodeKv {
   const within = (partitions?: readonly Partition[]): ReturnType<NodeKv["within"]> => ({
     list: (options) =>
       rejectIfDamaged(node, () => {
+        node.noteRequest();
         const storage = rowsOf(partitions, options);
         if (!stores.serving(partitions).some(({ quarantine }) => quarantine.isUsed)) return listKeys(storage, showing(), options);
         const listing = listKeys(storage, { ...showing(), withMembers: collections.showIfIntact }, options);

@@ -18,6 +18,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { ReplicaEvent, WriteResult } from "../../core/interface/output.ts";
 import type { Primary } from "../../core/interface/primary.ts";
 import type { VoterRecord } from "../../core/interface/voters.ts";
+import type { Pace } from "../../core/pace.ts";
 import type { Clock, Now, Storage, StorageBatch } from "../../core/ports.ts";
 import { rebuildNeeded } from "../../core/rows/damaged.ts";
 import { hasDiskSpace } from "../../core/rows/disk-space.ts";
@@ -30,7 +31,7 @@ import { ChangeTrackers } from "./change-trackers.ts";
 import { PendingRequests } from "./pending-requests.ts";
 import { NodePrimary } from "./primary.ts";
 import { SpaceCheck } from "./space-check.ts";
-import { isAboutHeartbeats, isSlow, isUrgent, WriteBatch, type DurableOutput, type Queued, type Reply } from "./write-batch.ts";
+import { isAboutHeartbeats, isRequest, isSlow, isUrgent, WriteBatch, type DurableOutput, type Queued, type Reply } from "./write-batch.ts";
 import { NodeReplication } from "./replication.ts";
 import { Reservations } from "./reservations.ts";
 
@@ -45,6 +46,8 @@ export interface NodeDeps {
   readonly defer?: (task: () => void) => void;
   /** Runs a task after a delay, and never earlier. Without it, delayed work waits for the next input. */
   readonly later?: (afterMs: number, task: () => void) => void;
+  /** Without it, background work takes no rests. */
+  readonly pace?: Pace;
   /** Required with voters. Resolves when the record survives a power loss. */
   readonly saveVoterRecord?: ((record: VoterRecord) => Promise<void>) | undefined;
 }
@@ -110,6 +113,11 @@ export class Node {
   /** Undefined without the replica option `primary`. */
   get primary(): Primary | undefined {
     return this.#primary;
+  }
+
+  /** Makes background work give way to a request that bypasses the loop, such as a read. */
+  noteRequest(): void {
+    this.#deps.pace?.onRequest();
   }
 
   /** For listeners that are built over this node. Call it before the first input. */
@@ -211,6 +219,13 @@ export class Node {
     this.#notify({ type });
   }
 
+  /** Resolves with the time that the slice took, unless the node stops. */
+  scrubSlice(): Promise<number> {
+    return new Promise((onDone) => {
+      if (this.#stopped === undefined) this.#enqueue({ input: { type: "scrub-slice" }, onDone });
+    });
+  }
+
   /** Starts a check of all stored data. Returns the number of this scrub in the status. */
   scrub(reason: Extract<Input, { readonly type: "scrub" }>["reason"]): number {
     this.#notify({ type: "scrub", reason });
@@ -243,6 +258,7 @@ export class Node {
   }
 
   #enqueue(queued: Queued): void {
+    if (isRequest(queued.input)) this.noteRequest();
     if (!this.#hasFailed) (this.#primary !== undefined && isUrgent(queued.input) ? this.#urgent : this.#inbox).push(queued);
     this.#schedule();
   }
@@ -303,11 +319,15 @@ export class Node {
 
   /** Applies an input in memory, and holds its outputs back in the open batch. */
   #decide(queued: Queued, now: Now): void {
+    const nowMs = queued.input.type === "continue" || queued.onDone !== undefined ? this.#deps.pace?.nowMs : undefined;
+    const beganMs = nowMs?.() ?? 0;
     try {
       const outputs = (this.#unfinished === undefined ? this.#space.intercept(queued) : undefined) ?? this.replica.step(queued.input, now);
+      const tookMs = (nowMs?.() ?? 0) - beganMs;
+      queued.onDone?.(tookMs);
       const mayOvertake = this.replica.primary?.mayOvertake(now.monotonicMs) === true;
       for (const output of outputs) {
-        if (output.type === "continue") this.#resumeLater({ input: { type: "continue" } });
+        if (output.type === "continue") this.#continueAfter(tookMs);
         else if (output.type === "again") this.#resumeLater(queued);
         else if (mayOvertake && isAboutHeartbeats(output)) this.#dispatch(output, queued.reply);
         else this.#open.outputs.push([output, queued.reply]);
@@ -316,6 +336,14 @@ export class Node {
     } catch (error) {
       this.#fail(error);
     }
+  }
+
+  /** Sweeps rest between their slices. A repair shares the input `continue` with them, and must not wait. */
+  #continueAfter(tookMs: number): void {
+    const resume = (): void => this.#resumeLater({ input: { type: "continue" } });
+    const { placement, repairingWith } = this.replica;
+    if (this.#deps.pace === undefined || repairingWith !== undefined || !placement.hasBackgroundWork) resume();
+    else void this.#deps.pace.rest(tookMs).then(resume);
   }
 
   /** Queues the next slice of a long task behind the requests that have arrived during this slice. */

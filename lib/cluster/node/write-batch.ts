@@ -13,6 +13,8 @@ export interface Queued {
   readonly reply?: Reply | undefined;
   /** The write has already waited once for free disk space. */
   readonly hasWaited?: boolean;
+  /** For a slice of background work. */
+  readonly onDone?: (tookMs: number) => void;
 }
 
 /** An output that may take effect only after its batch is durable. */
@@ -63,6 +65,12 @@ export function isSlow(input: Input): boolean {
   const { message } = input;
   const kind = "parts" in message ? message.parts[0]?.message?.kind : message.kind;
   return kind !== undefined && rowOf(kind).isLong === true;
+}
+
+/** Whether somebody waits for this input, so that background work should give way. */
+export function isRequest(input: Input): boolean {
+  if (input.type !== "message") return input.type === "write" || input.type === "read";
+  return input.message.kind !== "ping" && input.message.kind !== "pong" && !isHeartbeat(input.message);
 }
 
 /** The inputs by which a cluster with a primary tells a slow node from a dead one. They are cheap, and do not queue behind writes. */

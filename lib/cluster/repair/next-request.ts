@@ -10,7 +10,7 @@ import { Context } from "../../core/data/context.ts";
 import { PeerFault } from "../../core/wire/fault.ts";
 import { summaryOf, type RepairAnswer, type RepairRequest } from "../../core/wire/message.ts";
 import { absoluteOf } from "../../core/data/relative-context.ts";
-import { hashOfContext } from "../../core/rows/store-records.ts";
+import { hashOfContext } from "../../core/data/context-hash.ts";
 import { checkJoinCapacity } from "../../core/store/capacity.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Differences } from "./decoding.ts";

@@ -7,6 +7,7 @@ import { ownerOf } from "../../core/data/reserved-keys.ts";
 import { isDueAtTick } from "../../core/data/ticks.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
+import { Slice } from "../../core/pace.ts";
 import type { Now } from "../../core/ports.ts";
 import { hasIncarnationCapacity } from "../../core/store/capacity.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -85,14 +86,15 @@ export class Sweeper {
     this.#isBehind = false;
     // With one history, only the primary writes.
     if (!hasIncarnationCapacity(this.#store) || this.#store.history?.isLeading === false) return [];
-    const changes = this.#mayExpire ? this.#store.sweep(now.wallMs, limit, now.wallMs, this.#isKept) : [];
+    const slice = new Slice(this.#store.options.stopwatch, Math.max(1, limit / this.#options.sweepMax));
+    const changes = this.#mayExpire ? this.#store.sweep(now.wallMs, limit, now.wallMs, this.#isKept, slice) : [];
     // A full slice may remove fewer than `limit` values, because some were replaced before they expired.
     const outputs: Output[] = [];
     for (const { key, entry } of changes) this.#pusher.add(key, entry.gone, outputs);
-    const collections = this.#collections.slice(now, limit, this.#mayExpire);
+    const collections = this.#collections.slice(now, limit, this.#mayExpire, slice);
     for (const { key, gone } of collections.entries) this.#pusher.add(key, gone, outputs);
     const siblings = changes.length + collections.entries.length;
-    this.#isBehind = 2 * siblings >= limit;
+    this.#isBehind = 2 * siblings >= limit || slice.isOver;
     if (this.#store.foreignRows.takeHasMore()) this.#isBehind = true;
     this.#counter = this.#store.counter;
     if (siblings === 0) return [];

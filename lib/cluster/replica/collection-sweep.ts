@@ -9,6 +9,7 @@ import { scoreChars, SCORE_BYTES } from "../../core/collections/ids.ts";
 import { CLEARING, DUE, LEFTOVER } from "../../core/collections/rows.ts";
 import { CollectionWriter, pendingState, type ChangedEntry } from "../../core/collections/writer.ts";
 import { prefixEnd, type EntryKey } from "../../core/data/layout.ts";
+import type { Slice } from "../../core/pace.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Changed } from "../../core/store/change.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../core/store/expiry.ts";
@@ -42,14 +43,18 @@ export class CollectionSweep {
   }
 
   /** Removes about `limit` entries. */
-  slice(now: Now, limit: number, mayExpire: boolean): SweptCollections {
+  slice(now: Now, limit: number, mayExpire: boolean, slice: Slice): SweptCollections {
     const swept: SweptCollections = { entries: [], changes: [] };
     const store = this.#store;
     if (!store.collections.isUsed) return swept;
+    // The first collection is always taken, so that expiring strings cannot starve the collections.
+    const isFull = (): boolean => swept.entries.length >= limit || (swept.entries.length > 0 && slice.isOver);
     const run = (key: EntryKey, work: (writer: CollectionWriter) => void): void => {
-      if (swept.entries.length >= limit) return;
+      if (isFull()) return;
       const writer = new CollectionWriter(store, key, now.wallMs);
+      const { bytes = 0 } = store.collections.summaryOf(key) ?? {};
       work(writer);
+      slice.spend(bytes);
       swept.entries.push(...writer.entries);
     };
     const keysIn = (prefix: string, end = prefixEnd(prefix)): string[] =>
@@ -70,7 +75,7 @@ export class CollectionSweep {
     const deliveredMs = this.#deliveredUntil(now);
     for (const row of keysIn(DUE, DUE + scoreChars(deliveredMs + 1))) expire(row);
     store.foreignRows.take(DUE, DUE + scoreChars(deliveredMs + 1 + SWEEP_FOREIGN_AFTER_MS), limit, ({ key: row }) => {
-      if (swept.entries.length >= limit) return false;
+      if (isFull()) return false;
       const { hasExpired, hasPartlyExpired } = pendingState(store, row.slice(DUE.length + SCORE_BYTES), deliveredMs);
       if (hasExpired || hasPartlyExpired) expire(row.slice(DUE.length));
       return true;

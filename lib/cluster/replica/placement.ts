@@ -53,7 +53,6 @@ export interface PendingData {
 }
 
 export interface ScrubStatus {
-  readonly slices: number;
   readonly isRunning: boolean;
   readonly nextNumber: number;
   view(): ScrubView;

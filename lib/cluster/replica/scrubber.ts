@@ -10,7 +10,6 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { ScrubCounts, ScrubReason, ScrubReport, ScrubView } from "../../core/interface/status.ts";
-import { isScrubbedAtOpen } from "../../core/store/store-open.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { SketchCheck, Sketches } from "../repair/sketches.ts";
 
@@ -31,8 +30,6 @@ interface Running {
 }
 
 export class Scrubber {
-  /** The number of slices run so far. The caller uses it to detect whether a slice ran. */
-  slices = 0;
   readonly #store: Store;
   readonly #sketches: Sketches;
   #number = 0;
@@ -45,7 +42,7 @@ export class Scrubber {
   constructor(store: Store, sketches: Sketches, now: Now) {
     this.#store = store;
     this.#sketches = sketches;
-    if (!isScrubbedAtOpen(store)) this.#begin("open", now);
+    if (store.wasOpenedUnchecked) this.#begin("open", now);
   }
 
   /** The number of the scrub that serves a request: the running one, or the next one if none or only the startup scrub is running. */
@@ -60,7 +57,13 @@ export class Scrubber {
   view(): ScrubView {
     const { quarantine } = this.#store;
     const last = this.#last && { ...this.#last, refilled: quarantine.healed - this.#healedBefore };
-    return { running: this.#running?.number, last, waiting: quarantine.size, waitingKeys: quarantine.someKeys() };
+    return {
+      running: this.#running?.number,
+      ...(this.#running && { records: this.#running.scrub.records }),
+      last,
+      waiting: quarantine.size,
+      waitingKeys: quarantine.someKeys(),
+    };
   }
 
   /** Starts a scrub unless one is running. The slow scrub after startup is cancelled in favour of the new one. */
@@ -76,7 +79,6 @@ export class Scrubber {
   step(now: Now, onWritesLost: () => Output[]): Output[] {
     const running = this.#running;
     if (running === undefined) return [];
-    this.slices++;
     if (running.counts !== undefined) return this.#checkTables(running, running.counts, now);
     const step = running.scrub.step();
     if (!step.done) return [];

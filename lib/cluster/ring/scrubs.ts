@@ -19,7 +19,6 @@ interface Run {
 }
 
 export class Scrubs implements ScrubStatus {
-  slices = 0;
   readonly #copies: Copies;
   #number = 0;
   #run: Run | undefined;
@@ -44,6 +43,7 @@ export class Scrubs implements ScrubStatus {
     const quarantines = this.#copies.all.map(({ store }) => store.quarantine);
     return {
       running: this.#run?.report.number,
+      ...(this.#run && { records: this.#run.report.records }),
       last: this.#last && { ...this.#last.report, refilled: Math.max(0, this.#healed - this.#last.healedBefore) },
       waiting: quarantines.reduce((sum, { size }) => sum + size, 0),
       waitingKeys: quarantines.flatMap((quarantine) => quarantine.someKeys()).slice(0, NAMED_MAX),
@@ -60,7 +60,6 @@ export class Scrubs implements ScrubStatus {
   step(now: Now): Output[] {
     const run = this.#run;
     if (run === undefined) return [];
-    this.slices++;
     for (const copy of run.left) {
       const { scrubber } = copy;
       const outputs = this.#copies.isOpen(copy) ? this.#slice(copy, run.report.reason, now) : [];

@@ -26,6 +26,7 @@ export class Context {
   /** No set in here is empty. */
   readonly #writers = new Map<Incarnation, CounterSet>();
   #rangeCount = 0;
+  #trackers: Set<Incarnation>[] | undefined;
 
   /** Builds a context from dots. For many dots, it is fastest if they are in order. */
   static of(dots: Iterable<Dot>): Context {
@@ -53,6 +54,13 @@ export class Context {
 
   incarnations(): IterableIterator<Incarnation> {
     return this.#writers.keys();
+  }
+
+  /** From now on, each writer that may have changed is added to this set. Its owner empties it. */
+  trackChanges(): Set<Incarnation> {
+    const changed = new Set<Incarnation>();
+    (this.#trackers ??= []).push(changed);
+    return changed;
   }
 
   /** The counters of one writer. Not to be modified, and valid until the next change. */
@@ -85,6 +93,8 @@ export class Context {
 
   /** The highest counter up to which all of a writer's dots were seen; 0 if its first one is missing. */
   contiguous(incarnation: Incarnation): number {
+    const counters = this.#of(incarnation);
+    if (counters.rangeCount === 1) return counters.has(1) ? counters.highest : 0;
     const [first, last = 0] = this.rangesWithin(incarnation, 1, COUNTER_MAX, 1);
     return first === 1 ? last : 0;
   }
@@ -142,8 +152,13 @@ export class Context {
   /** A copy with the writes of these writers only. */
   only(incarnations: Iterable<Incarnation>): Context {
     const part = new Context();
-    for (const incarnation of incarnations) part.#set(incarnation, this.#of(incarnation).clone());
+    part.copyFrom(this, incarnations);
     return part;
+  }
+
+  /** Replaces the writes of these writers by those that the other context has. */
+  copyFrom(other: Context, incarnations: Iterable<Incarnation>): void {
+    for (const incarnation of incarnations) this.#set(incarnation, other.#of(incarnation).clone());
   }
 
   /** The writes that are in this context and not in the other. It may stop once the result has more than `exceptionsMax` gaps. */
@@ -253,12 +268,18 @@ export class Context {
 
   /** The caller must add something to the set. */
   #toExtend(incarnation: Incarnation): CounterSet {
+    this.#track(incarnation);
     let counters = this.#writers.get(incarnation);
     if (counters === undefined) this.#writers.set(incarnation, (counters = new CounterSet()));
     return counters;
   }
 
+  #track(incarnation: Incarnation): void {
+    if (this.#trackers !== undefined) for (const changed of this.#trackers) changed.add(incarnation);
+  }
+
   #set(incarnation: Incarnation, counters: CounterSet): void {
+    this.#track(incarnation);
     this.#rangeCount += counters.rangeCount - this.#of(incarnation).rangeCount;
     if (counters.rangeCount === 0) this.#writers.delete(incarnation);
     else this.#writers.set(incarnation, counters);

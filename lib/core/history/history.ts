@@ -13,13 +13,14 @@ import { ByteReader, bytesOfChars, ByteWriter, charsOfBytes } from "../data/byte
 import { encodeSiblings, NO_RECORD, siblingsIn } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
 import type { Digest, DigestKey } from "../data/digest.ts";
+import type { Incarnation } from "../data/dot.ts";
 import { dotsOf, type Siblings } from "../data/entry.ts";
 import { DOUBT, POINT, prefixEnd, UNDO, type EntryKey } from "../data/layout.ts";
 import type { VoterRecord } from "../interface/voters.ts";
 import type { Random, StorageChange } from "../ports.ts";
 import { PointContext } from "./point-context.ts";
 import type { Overlay } from "../rows/overlay.ts";
-import { hashOfContext } from "../rows/store-records.ts";
+import { hashOfContext } from "../data/context-hash.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 import type { Summary } from "../wire/message.ts";
 import { comparePoints, DIGEST_BYTES, readOffice, readPoint, writeOffice, writePoint, type Office, type Point } from "../wire/point.ts";
@@ -77,6 +78,9 @@ export class History {
   readonly #touch: () => void;
   readonly #pointContext: PointContext;
   #standing: Standing;
+  /** The store's context when it last took a point, and the writers that have changed since. A clone for each point would grow with age. */
+  #atLastPoint: Context | undefined;
+  readonly #changedWriters: Set<Incarnation>;
   #doubt: Office | undefined;
   /** The entries that the open batch has changed, as they were before it. */
   readonly #old = new Map<EntryKey, Siblings | Uint8Array>();
@@ -92,6 +96,7 @@ export class History {
     this.#overlay = overlay;
     this.#touch = touch;
     this.#pointContext = new PointContext(overlay);
+    this.#changedWriters = store.context.trackChanges();
     this.#standing = this.#load();
     if (!this.isTorn) this.#saved = "none";
     const { point } = this;
@@ -294,7 +299,12 @@ export class History {
   }
 
   #standAt(point: Point): void {
-    this.#stand({ is: "following", point, context: this.#store.context.clone() });
+    const { context } = this.#store;
+    // A context with rows of its own must not change.
+    if (this.#atLastPoint === undefined || !PointContext.fitsInRow(this.#atLastPoint)) this.#atLastPoint = context.clone();
+    else this.#atLastPoint.copyFrom(context, this.#changedWriters);
+    this.#changedWriters.clear();
+    this.#stand({ is: "following", point, context: this.#atLastPoint });
   }
 
   #stand(standing: Standing): void {

@@ -114,6 +114,8 @@ export interface ScrubReport extends ScrubCounts {
 export interface ScrubView {
   /** The number of the running scrub. */
   readonly running: number | undefined;
+  /** How many records it has read. */
+  readonly records?: number;
   /** `refilled`: damaged keys, from any scrub, that were restored or found to be deleted since this scrub began. */
   readonly last: (ScrubReport & { readonly refilled: number }) | undefined;
   /** The number of damaged keys that still wait for a peer's copy or a new write. */
@@ -161,6 +163,8 @@ export interface CompactionView {
   readonly emptyBytes: number;
   /** The number of the running compaction. */
   readonly running?: number;
+  /** How many records it has copied. */
+  readonly records?: number;
   readonly last?: {
     /** Numbers this process's compactions, starting at 1. */
     readonly number: number;

@@ -1,14 +1,12 @@
 /**
- * The store's metadata records: its totals, and the hash of its context. context-rows.ts stores the context itself.
+ * The store's metadata record, with its totals. context-rows.ts stores the context.
  *
  * The totals are written with every batch, so that a store opens without reading all entries.
  */
-import { checksumOf, type Chunk } from "../data/chunks/chunk.ts";
-import { ByteReader, ByteWriter, RANGES_MAX, writeRanges } from "../data/codec.ts";
+import { ByteReader, ByteWriter } from "../data/codec.ts";
 import { shortHash, type DigestKey, type Hash128 } from "../data/digest.ts";
 import type { Tally } from "../data/tally.ts";
 import type { Stamp } from "../data/time.ts";
-import type { Context } from "../data/context.ts";
 
 export interface Meta {
   readonly root: Hash128;
@@ -63,25 +61,4 @@ export function decodeMeta(bytes: Uint8Array): Meta {
   };
   reader.end();
   return meta;
-}
-
-/**
- * An 8-byte hash that depends only on the set of dots. It is part of the protocol. A context that no frame can hold is hashed by its chunks'
- * checksums, because its encoding would take too long.
- */
-export function hashOfContext(digestKey: DigestKey, context: Context): string {
-  const writer = new ByteWriter();
-  const write = context.rangeCount <= RANGES_MAX ? writeRanges : writeChecksum;
-  for (const incarnation of [...context.incarnations()].sort()) {
-    writer.fixedChars(incarnation);
-    write(writer, context.chunksOf(incarnation));
-  }
-  return shortHash(digestKey, writer.view());
-}
-
-function writeChecksum(writer: ByteWriter, chunks: readonly Chunk[]): void {
-  const checksums = chunks.map(checksumOf);
-  // No list of ranges begins with a count of 0.
-  writer.varint(0);
-  for (const half of [0, 1] as const) writer.uint32(checksums.reduce((sum, checksum) => (sum + checksum[half]) >>> 0, 0));
 }

@@ -30,6 +30,7 @@ import {
   type EntryKey,
 } from "../data/layout.ts";
 import { holdsSeveral, concludeScrub, type ScrubEvidence, type ScrubFinding } from "./scrub-findings.ts";
+import { Slice } from "../pace.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
 import type { Store } from "./store.ts";
 import { Tally } from "../data/tally.ts";
@@ -38,9 +39,6 @@ import { readPastDamage, valueAt } from "../rows/walk.ts";
 /** Rows per slice. The first slice is short, because the code is not yet JIT-compiled. */
 const FIRST_ROWS = 32;
 const SLICE_ROWS = 512;
-
-/** Bytes per slice. Hashing them takes a few milliseconds. */
-const SLICE_BYTES = 1024 * 1024;
 
 /** Approximate number of bytes to read at once. */
 const PAGE_BYTES = 256 * 1024;
@@ -101,10 +99,17 @@ export class Scrub {
 
   /** Runs the whole scrub synchronously. */
   runToEnd(): ScrubFinding {
-    for (;;) {
+    return this.runWithin(Infinity)!;
+  }
+
+  /** Like `runToEnd`, but gives up after about this many bytes. */
+  runWithin(bytesMax: number): ScrubFinding | undefined {
+    while (this.bytes <= bytesMax) {
       const step = this.step();
       if (step.done) return step.finding;
     }
+    this.stop();
+    return undefined;
   }
 
   stop(): void {
@@ -114,22 +119,24 @@ export class Scrub {
   step(): ScrubStep {
     this.#countKeys();
     let rowsLeft = Math.min(FIRST_ROWS + this.records, SLICE_ROWS);
-    let bytesLeft = SLICE_BYTES;
-    while (rowsLeft > 0 && bytesLeft > 0 && this.#evidence.problem === undefined) {
+    const slice = new Slice(this.#store.options.stopwatch);
+    while (rowsLeft > 0 && !slice.isOver && this.#evidence.problem === undefined) {
       const segment = this.#segments[this.#at];
       if (segment === undefined) break;
       const { rows, damaged, next } = readPastDamage(this.#store.reader, this.#next, segment.to, Math.min(this.#pageRows, rowsLeft));
-      let bytes = 0;
-      for (const { key, value } of rows) {
+      const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+      if (bytes > 0) this.#pageRows = Math.max(1, Math.min(PAGE_ROWS_MAX, Math.floor((PAGE_BYTES * rows.length) / bytes)));
+      const taken = slice.take(rows, ({ key, value }) => {
         segment.row(key, value);
-        bytes += key.length + value.length;
+        this.records++;
+        this.bytes += key.length + value.length;
+      });
+      if (taken < rows.length) {
+        this.#next = rows[taken]!.key;
+        break;
       }
       if (damaged !== undefined) this.#onDamaged(segment, damaged);
       rowsLeft -= rows.length + 1;
-      bytesLeft -= bytes;
-      this.records += rows.length;
-      this.bytes += bytes;
-      if (bytes > 0) this.#pageRows = Math.max(1, Math.min(PAGE_ROWS_MAX, Math.floor((PAGE_BYTES * rows.length) / bytes)));
       if (next === undefined) this.#begin(this.#at + 1);
       else this.#next = next;
     }

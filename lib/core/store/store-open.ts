@@ -12,6 +12,7 @@ import { TOTALS } from "../collections/rows.ts";
 import { shareOf } from "./budget.ts";
 import { hasHistoryRows, leaveHistory } from "../history/leave-history.ts";
 import { Scrub } from "./scrub.ts";
+import type { ScrubFinding } from "./scrub-findings.ts";
 import { decodeSiblings, encodeSiblings } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
 import { loadContext, rowsOfContext } from "../rows/context-rows.ts";
@@ -46,12 +47,9 @@ import { Tally } from "../data/tally.ts";
 import { compareStamps, STAMP_ZERO, type Stamp } from "../data/time.ts";
 import { hasRows, readPastDamage, valueAt } from "../rows/walk.ts";
 
-/** A store with up to this many values is scrubbed while it is opened, which takes about 100 ms. */
+/** A store with up to this many values and bytes is scrubbed while it is opened, which takes about 100 ms. */
 export const SCRUB_AT_OPEN_MAX = 20_000;
-
-export function isScrubbedAtOpen({ count, options }: Store): boolean {
-  return count <= shareOf(options.budget, SCRUB_AT_OPEN_MAX);
-}
+export const SCRUB_AT_OPEN_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Changes per batch during a rebuild: a few MB. */
 const REBUILD_BATCH = 10_000;
@@ -110,7 +108,7 @@ async function load(storage: Storage, options: StoreOptions, isRescued: boolean)
     const store = new Store(storage, options, meta, loadContext(storage));
     // Version 0.1.0 did not count removed dots, so initialise the count from the context.
     if (meta.gone === undefined) store.tally.gone = store.context.dotCount() - meta.count;
-    const finding = isRescued || isScrubbedAtOpen(store) ? new Scrub(store).runToEnd() : undefined;
+    const finding = isRescued ? new Scrub(store).runToEnd() : scrubIfSmall(store);
     if (finding?.kind === "broken") return { problem: finding.problem };
     if (finding?.kind === "damaged") store.applyFix(finding.fix);
     const unaccounted = store.tally.unaccounted(store.context);
@@ -125,6 +123,14 @@ async function load(storage: Storage, options: StoreOptions, isRescued: boolean)
     if (error instanceof ConcordError && error.code === "malformed") return { problem: error.message };
     throw error;
   }
+}
+
+function scrubIfSmall(store: Store): ScrubFinding | undefined {
+  const { budget } = store.options;
+  const hasFewValues = store.count <= shareOf(budget, SCRUB_AT_OPEN_MAX);
+  const finding = hasFewValues ? new Scrub(store).runWithin(shareOf(budget, SCRUB_AT_OPEN_BYTES_MAX)) : undefined;
+  store.wasOpenedUnchecked = finding === undefined;
+  return finding;
 }
 
 /** Recomputes everything from the entries. The metadata record is written last, so that a crash restarts the rebuild. */

@@ -18,7 +18,7 @@ import type { ScrubFix, Change, DotListener, LocalWrite, MergeOutcome, SiblingLi
 import type { Context } from "../data/context.ts";
 import { checkEntry } from "./claims.ts";
 import { ContextRows } from "../rows/context-rows.ts";
-import { hashOfContext, encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
+import { encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
 import { contentOf, replacedBy, withExpiry, type PlannedWrite } from "./local-write.ts";
 import { Policies } from "../policy/names.ts";
 import { Quarantine } from "./quarantine.ts";
@@ -42,6 +42,8 @@ import { RecentDeletions } from "./recent.ts";
 import type { RecentRemovals } from "./removals.ts";
 import type { StorageBatch, StorageReader, Random } from "../ports.ts";
 import { Tally, type Totals } from "../data/tally.ts";
+import { ContextHash } from "../data/context-hash.ts";
+import type { Slice, Stopwatch } from "../pace.ts";
 
 export class Store {
   readonly options: StoreOptions;
@@ -67,6 +69,8 @@ export class Store {
   readonly rotations = new RotationGuard();
   /** How many scrubs have found lost writes since the store was opened. */
   losses = 0;
+  /** It was too large for a scrub while it opened, and needs one in the background. */
+  wasOpenedUnchecked = false;
   /** Undefined until `keepHistory` is called. */
   history: History | undefined;
   /** Called when `takeChanges` begins to have something to return. */
@@ -77,7 +81,7 @@ export class Store {
   #changed = false;
   #invalid = false;
   readonly #changedIncarnations = new Set<Incarnation>();
-  #contextHash: string | undefined;
+  readonly #contextHash: ContextHash;
   #lineage: Lineage | undefined;
 
   listen = (listener: DotListener): (() => void) => this.#live.listen(listener);
@@ -89,6 +93,7 @@ export class Store {
     this.policies = options.policies ?? new Policies();
     this.#overlay = new Overlay(storage, shareOf(options.budget, KEPT_BYTES));
     this.context = context;
+    this.#contextHash = new ContextHash(options.digestKey, context);
     this.contextRows = new ContextRows({ reader: storage, context });
     this.quarantine = new Quarantine(this.#overlay, context, () => this.#touch());
     this.#dots = new DotSource(options.random);
@@ -168,8 +173,7 @@ export class Store {
 
   summary(): Summary {
     const { root, dotRoot, count } = this.tally;
-    this.#contextHash ??= hashOfContext(this.options.digestKey, this.context);
-    return { root: root.toHash(), dotRoot: dotRoot.toHash(), count, context: this.#contextHash };
+    return { root: root.toHash(), dotRoot: dotRoot.toHash(), count, context: this.#contextHash.value };
   }
 
   read(key: EntryKey): Siblings {
@@ -325,20 +329,26 @@ export class Store {
   }
 
   /** Deletes up to `limit` expired values. These are ordinary deletions and replicate like any other. A later sweep finds those that are kept. */
-  sweep(expiredBeforeMs: number, limit: number, nowMs: number, isKept?: (key: EntryKey) => boolean): Change[] {
+  sweep(expiredBeforeMs: number, limit: number, nowMs: number, isKept?: (key: EntryKey) => boolean, slice?: Slice): Change[] {
     const changes: Change[] = [];
+    const read = (key: EntryKey): Siblings => {
+      const siblings = this.read(key);
+      slice?.spend(siblings.reduce((sum, { value }) => sum + value.length, 0));
+      return siblings;
+    };
     try {
       this.#live.due.take(expiredBeforeMs, limit, ({ key, dot }) => {
-        if (isKept?.(key) === true) return false;
-        const change = this.remove(key, [dot], nowMs);
+        if (slice?.isOver === true || isKept?.(key) === true) return false;
+        const change = this.remove(key, [dot], nowMs, false, read(key));
         if (change !== undefined) changes.push(change);
         this.#touch();
         return true;
       });
       this.foreignRows.take(EXPIRY, expiryAfter(expiredBeforeMs + SWEEP_FOREIGN_AFTER_MS), limit - changes.length, (row) => {
+        if (slice?.isOver === true) return false;
         const key = keyOfRow(row.value);
         const dot = dotOfKey(dotAtEnd(row.key));
-        const isExpired = this.read(key).some((sibling) => sameDot(sibling.dot, dot) && sibling.expiresAtMs <= expiredBeforeMs);
+        const isExpired = read(key).some((sibling) => sameDot(sibling.dot, dot) && sibling.expiresAtMs <= expiredBeforeMs);
         if (isExpired && isKept?.(key) === true) return false;
         if (isExpired) changes.push(this.remove(key, [dot], nowMs)!);
         return true;
@@ -430,7 +440,6 @@ export class Store {
   #touch(): void {
     if (!this.#changed) this.onFirstChange?.();
     this.#changed = true;
-    this.#contextHash = undefined;
   }
 
   /** Returns the new record of the key. */
@@ -450,6 +459,8 @@ export interface StoreOptions {
   readonly name: string;
   readonly digestKey: DigestKey;
   readonly random: Random;
+  /** Limits the time of a slice of background work. */
+  readonly stopwatch?: Stopwatch | undefined;
   /** Capacity of the list of recent deletions (recent.ts). */
   readonly recentDeletionsMax: number;
   /** The merge policies. By default, a key with several values shows the latest. */

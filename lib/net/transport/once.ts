@@ -17,6 +17,7 @@ export interface OnceOptions {
   readonly tls?: (() => TlsTexts) | undefined;
   /** The largest response. */
   readonly bytesMax: number;
+  readonly onPost?: () => void;
 }
 
 export class DeliveryError extends Error {
@@ -52,6 +53,7 @@ export class OnceClient {
 
   /** Resolves with the body of a 200 response. Rejects with DeliveryError, also after `idleMs` without progress. */
   async post(to: string, path: string, body: Uint8Array, idleMs: number): Promise<Uint8Array> {
+    this.#options.onPost?.();
     const timeout = new IdleTimeout(idleMs);
     let mayHaveActed = false;
     try {

@@ -37,7 +37,7 @@ export function createForwarding<Routing extends { readonly servers: Servers; re
   const id = (): string => node.replica.self.id;
   const clientAddress = clientAddressOf(options, deps.server.port);
   const inbox = new Inbox({ holder, gate, log, id, clientAddress, hasFailed: () => node.stopped !== undefined });
-  const client = new OnceClient({ address, ...access.outgoing, bytesMax: MESSAGE_BYTES_MAX });
+  const client = new OnceClient({ address, ...access.outgoing, bytesMax: MESSAGE_BYTES_MAX, onPost: () => node.noteRequest() });
   const routing = createRouting(holder, client);
   const { servers, router } = routing;
   const unguarded = new Keyspace(kv, [router]);

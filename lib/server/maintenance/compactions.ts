@@ -1,5 +1,6 @@
 /** Decides when to compact the data file: on request, to convert it from an older format, and when more than half of a large file is free. */
 import type { CompactionView } from "../../core/interface/status.ts";
+import type { Rest } from "../../core/pace.ts";
 import type { Clock, Log } from "../../core/ports.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { CompactableStorage } from "../../storage/lmdb/compaction.ts";
@@ -18,6 +19,7 @@ export interface CompactionsDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly stopping: AbortSignal;
+  readonly rest: Rest;
   /** Starts a scrub. Compaction cannot copy damaged records. */
   readonly scrub: () => void;
 }
@@ -32,9 +34,10 @@ const RETRY_MS = 60 * 60_000;
 /** How long the file usage is cached, because the status may be polled every second. */
 const USAGE_CACHE_MS = 5_000;
 
-export function createCompactions({ disk, clock, log, stopping, scrub }: CompactionsDeps): Compactions {
+export function createCompactions({ disk, clock, log, stopping, rest, scrub }: CompactionsDeps): Compactions {
   let number = 0;
   let running = false;
+  let records = 0;
   /** The rows written until the last check. */
   let checkedRows = 0;
   let last: CompactionView["last"];
@@ -57,7 +60,10 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
     const tookMs = (): number => Math.round(clock.now().monotonicMs - monotonicMs);
     if (storage.usage()?.isOld === true) log.write("info", "converting the data file to the current storage format, by a compaction");
     try {
-      const { bytesBefore, bytesAfter } = await storage.compact(stopping);
+      const { bytesBefore, bytesAfter } = await storage.compact(stopping, (sliceMs, rows) => {
+        records += rows;
+        return rest(sliceMs);
+      });
       last = { ...begun, tookMs: tookMs(), bytesAfter };
       log.write("info", `compacted the data file: ${mib(bytesBefore)} before, ${mib(bytesAfter)} now`);
     } catch (error) {
@@ -75,6 +81,7 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
   const begin = (storage: NonNullable<typeof disk>): number => {
     if (running) return number;
     running = true;
+    records = 0;
     number++;
     void run(storage);
     return number;
@@ -88,7 +95,7 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
     view() {
       const now = currentUsage();
       if (now === undefined) return undefined;
-      return { fileBytes: now.bytes, emptyBytes: now.freeBytes, ...(running && { running: number }), ...(last && { last }) };
+      return { fileBytes: now.bytes, emptyBytes: now.freeBytes, ...(running && { running: number, records }), ...(last && { last }) };
     },
     onTick() {
       const { monotonicMs } = clock.now();

@@ -1,5 +1,6 @@
 /** Combines backups and compaction, and exposes them to the routes, the status and the metrics. */
 import type { Maintenance } from "../../api/http/operator.ts";
+import type { Rest } from "../../core/pace.ts";
 import type { Clock, Log } from "../../core/ports.ts";
 import type { Completeness } from "../../cluster/maintenance/completeness.ts";
 import type { Node } from "../../cluster/node/node.ts";
@@ -19,6 +20,7 @@ export interface MaintenanceDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly stopping: AbortSignal;
+  readonly rest: Rest;
   readonly node: Node;
   readonly completeness: Completeness;
   readonly fail: (error: Error) => void;

@@ -1,13 +1,9 @@
-/**
- * Paces a scrub: it runs in slices of a few milliseconds, with equally long pauses for other work. The next slice is only requested after
- * the previous one has run. Without this timer, a scrub advances by one slice per tick.
- */
+/** Runs the slices of a scrub, with rests in between (core/pace.ts). Without this, a scrub advances by one slice per tick. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
+import type { Rest } from "../../core/pace.ts";
 
-/** About the length of a slice, which leaves half of the CPU to clients. */
-const PAUSE_MS = 5;
-/** Nobody waits for the scrub after startup. */
-const STARTUP_PAUSE_MS = 25;
+const REPAIR_POLL_MS = 25;
 
 export interface ScrubPace {
   start(): void;
@@ -17,37 +13,37 @@ export interface ScrubPace {
 
 export interface PacedNode {
   readonly replica: {
-    readonly scrubber: { readonly slices: number; readonly isRunning: boolean };
+    readonly scrubber: { readonly isRunning: boolean };
     readonly repairingWith: string | undefined;
   };
-  tick(type: "scrub-slice"): void;
+  scrubSlice(): Promise<number>;
 }
 
-export function createScrubPace(node: PacedNode): ScrubPace {
-  let timer: NodeJS.Timeout | undefined;
-  let done = -1;
-  const stop = (): void => {
-    clearInterval(timer);
-    timer = undefined;
+export function createScrubPace(node: PacedNode, rest: Rest): ScrubPace {
+  let isRequested = false;
+  let isLooping = false;
+  let isStopped = false;
+  const loop = async (): Promise<void> => {
+    isLooping = true;
+    while (node.replica.scrubber.isRunning && !isStopped) {
+      // A node that has just started should catch up first.
+      if (!isRequested && node.replica.repairingWith !== undefined) await sleep(REPAIR_POLL_MS);
+      else await rest(await node.scrubSlice());
+    }
+    isLooping = false;
   };
-  const requestSlice = (): void => {
-    const { slices, isRunning } = node.replica.scrubber;
-    if (!isRunning) return stop();
-    if (slices === done) return;
-    done = slices;
-    node.tick("scrub-slice");
+  const start = (): void => {
+    if (!isLooping) void loop();
   };
-  // A node that has just started should catch up first.
-  const requestStartupSlice = (): void => (node.replica.repairingWith === undefined ? requestSlice() : undefined);
   return {
-    start() {
-      if (node.replica.scrubber.isRunning) timer ??= setInterval(requestStartupSlice, STARTUP_PAUSE_MS);
-    },
+    start,
     onEvent({ kind }) {
       if (kind !== "scrub-started") return;
-      stop();
-      timer = setInterval(requestSlice, PAUSE_MS);
+      isRequested = true;
+      start();
     },
-    stop,
+    stop() {
+      isStopped = true;
+    },
   };
 }

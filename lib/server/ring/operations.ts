@@ -11,6 +11,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Preview } from "../../core/interface/preview.ts";
 import type { RingReport, RingStatus, RingZones } from "../../core/interface/ring-status.ts";
 import type { RingMode } from "../../core/partitions/partition-rows.ts";
+import type { Rest } from "../../core/pace.ts";
 import type { Clock, StorageChange } from "../../core/ports.ts";
 import { COPIES_MAX } from "../../core/partitions/slots.ts";
 import type { Family } from "../../runtime/metrics.ts";
@@ -43,6 +44,7 @@ export interface RingNodeParts extends SpaceDeps {
   readonly storage: CopiedStorage;
   readonly node: Node;
   readonly clock: Clock;
+  readonly rest: Rest;
   readonly links: Pick<HttpLinks, "request" | "sideOf">;
 }
 
@@ -79,7 +81,7 @@ export class RingOperations implements RingAdmin, NodePart {
   constructor(deps: RingOperationsDeps) {
     this.#deps = deps;
     this.#census = new Census(deps);
-    this.#backups = new PartitionCopies(deps.stores, deps.storage);
+    this.#backups = new PartitionCopies(deps.stores, deps.storage, deps.rest);
   }
 
   async report(): Promise<RingReport> {

@@ -5,6 +5,7 @@
  */
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
+import type { Rest } from "../../core/pace.ts";
 import { prefixOf, ROWS_END } from "../../core/partitions/partition-rows.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { StorageChange } from "../../core/ports.ts";
@@ -12,7 +13,7 @@ import { RowPack } from "../../core/rows/row-pack.ts";
 import type { Store } from "../../core/store/store.ts";
 import { PAUSE_MS_MAX } from "../../net/listener/deadlines.ts";
 import { readNextPart } from "../../storage/backup/backup.ts";
-import { rest, type CopiedStorage, type RunningCopy } from "../../storage/backup/online-copy.ts";
+import type { CopiedStorage, RunningCopy } from "../../storage/backup/online-copy.ts";
 import { isComplete } from "./report.ts";
 
 export interface PartRequest {
@@ -38,9 +39,11 @@ const IDLE_MS = PAUSE_MS_MAX + 10_000;
 export class PartitionCopies {
   readonly #stores: PartitionStores;
   readonly #storage: CopiedStorage;
+  readonly #rest: Rest;
   readonly #sessions = new Map<string, Session>();
 
-  constructor(stores: PartitionStores, storage: CopiedStorage) {
+  constructor(stores: PartitionStores, storage: CopiedStorage, rest: Rest) {
+    this.#rest = rest;
     this.#stores = stores;
     this.#storage = storage;
   }
@@ -84,7 +87,7 @@ export class PartitionCopies {
         return RowPack.of(rows);
       });
       if (isLast) this.end(name);
-      else await rest(restMs);
+      else await this.#rest(restMs);
       return Buffer.concat([Uint8Array.of(isLast ? 1 : 0), encoded.memory.bytes.subarray(0, encoded.end)]);
     } catch (error) {
       this.end(name);

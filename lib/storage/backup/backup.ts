@@ -1,13 +1,14 @@
 /**
  * Makes a backup of a running storage, piece by piece.
  *
- * It pauses between pieces and uses at most a third of the main thread, unless clients write so much that it would never finish. A slow
- * consumer slows it down further.
+ * It rests between pieces, unless clients write so much that it would never finish. A slow consumer slows it down further.
  */
+import type { Rest } from "../../core/pace.ts";
 import type { StorageChange } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { PARTITIONED_BACKUP, PieceWriter, UNPARTITIONED_BACKUP } from "./backup-format.ts";
-import { rest, type CopiedStorage, type RunningCopy } from "./online-copy.ts";
+import { nextRound } from "../next-round.ts";
+import type { CopiedStorage, RunningCopy } from "./online-copy.ts";
 
 export interface BackupOptions {
   readonly storage: CopiedStorage;
@@ -20,6 +21,8 @@ export interface BackupOptions {
   readonly check?: () => void;
   /** Aborting it ends the backup with the signal's reason. */
   readonly stopping: AbortSignal;
+  /** Without it, the backup runs at full speed. */
+  readonly rest?: Rest;
   /** Called for an unreadable row. Resolves when the row may have been repaired. */
   readonly heal: () => Promise<void>;
   /** Set on a partitioned node: the rows of all partitions, which replace those of `storage`. */
@@ -49,7 +52,10 @@ export async function* backupOf(options: BackupOptions, writer = new PieceWriter
   yield writer.end();
 }
 
-async function* ownPieces({ storage, stopping, heal, check }: BackupOptions, writer: PieceWriter): AsyncGenerator<Buffer, void, void> {
+async function* ownPieces(
+  { storage, stopping, heal, check, rest }: BackupOptions,
+  writer: PieceWriter,
+): AsyncGenerator<Buffer, void, void> {
   const copy = storage.beginCopy();
   try {
     for (let isLast = false; !isLast;) {
@@ -60,7 +66,7 @@ async function* ownPieces({ storage, stopping, heal, check }: BackupOptions, wri
       });
       yield await part.encoded;
       ({ isLast } = part);
-      if (!isLast) await rest(part.restMs);
+      if (!isLast) await (rest?.(part.restMs) ?? nextRound());
     }
   } finally {
     storage.endCopy(copy);

@@ -8,17 +8,18 @@
  * No snapshot is held. A long read transaction would stop LMDB from reusing pages, and the file would grow with every write.
  */
 import { ConcordError } from "../../core/errors.ts";
+import { Slice } from "../../core/pace.ts";
 import type { Storage, StorageBatch, StorageChange, StorageKey, StoragePage } from "../../core/ports.ts";
 import { hasDiskSpace, type Bounded } from "../../core/rows/disk-space.ts";
 import { STORAGE_KEY_BYTES_MAX } from "../lmdb/record.ts";
 
-/** The approximate size of a part, which takes a few milliseconds to read. */
-const PART_BYTES = 512 * 1024;
+/** A part is one slice (core/pace.ts), and has at most about this many rows. */
 const PART_ROWS = 1_024;
 /** To catch up with writers, a part has twice as many rows as were written since the last one, up to this multiple of the usual size. */
 const LARGER_MAX = 16;
 /** Rows are read in small pages, because their sizes are unknown. */
 const PAGE_ROWS_MAX = 128;
+const PAGE_BYTES = 128 * 1024;
 
 /** Noted keys are reread only from this count on, so a frequently written key is read once. */
 const NOTED_ENOUGH = 50_000;
@@ -27,14 +28,6 @@ const NOTED_MAX = 1_000_000;
 
 /** Greater than any key. */
 const BEYOND: StorageKey = "\xff".repeat(STORAGE_KEY_BYTES_MAX + 1);
-
-/** The pause per millisecond of reading, which limits a copy to a third of the main thread. */
-const REST_SHARE = 2;
-
-/** The pause between two parts. */
-export function rest(tookMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, REST_SHARE * tookMs));
-}
 
 export interface CopyPart {
   /** Valid until the next await. A row without a value is a deletion. */
@@ -110,12 +103,12 @@ export class RunningCopy {
   #readOn(from: StorageKey, larger: number): CopyPart {
     const rows: StorageChange[] = [];
     let next: StorageKey | undefined = from;
-    for (let bytes = 0; next !== undefined && bytes < larger * PART_BYTES && rows.length < larger * PART_ROWS;) {
+    const slice = new Slice(() => performance.now(), larger);
+    while (next !== undefined && !slice.isOver && rows.length < larger * PART_ROWS) {
       const page: StoragePage = this.#storage.range(next, this.#range.to, this.#pageRows);
       const pageBytes = page.rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-      rows.push(...page.rows);
-      bytes += pageBytes;
-      next = page.more ? `${page.rows.at(-1)!.key}\0` : undefined;
+      const taken = slice.take(page.rows, (row) => rows.push(row));
+      next = page.more || taken < page.rows.length ? `${rows.at(-1)!.key}\0` : undefined;
       this.#pageRows = pageRowsAfter(page.rows.length, pageBytes);
     }
     this.#next = next;
@@ -124,13 +117,14 @@ export class RunningCopy {
 
   #readNoted(larger: number): CopyPart {
     const rows: StorageChange[] = [];
-    let bytes = 0;
+    // These rows were just written, so they are in memory.
+    const slice = new Slice(undefined, larger);
     const read = (key: StorageKey): void => {
       const value = this.#storage.get(key);
-      bytes += key.length + (value?.length ?? 0);
+      slice.spend(key.length + (value?.length ?? 0));
       rows.push({ key, value });
     };
-    const isFull = (): boolean => bytes >= larger * PART_BYTES || rows.length >= larger * PART_ROWS;
+    const isFull = (): boolean => slice.isOver || rows.length >= larger * PART_ROWS;
     for (const key of this.#noted) {
       if (isFull()) break;
       read(key);
@@ -154,7 +148,7 @@ export class RunningCopy {
 
 /** At most doubles the page size. */
 function pageRowsAfter(rows: number, bytes: number): number {
-  const fitting = Math.floor((PART_BYTES / 4) * (rows / Math.max(1, bytes)));
+  const fitting = Math.floor(PAGE_BYTES * (rows / Math.max(1, bytes)));
   return Math.max(1, Math.min(PAGE_ROWS_MAX, 2 * rows, fitting));
 }
 

@@ -46,6 +46,8 @@ export interface RescueOptions {
   readonly folder: string;
   /** Aborting it ends the rescue with the signal's reason. */
   readonly stopping: AbortSignal;
+  /** Called with the number of rows that this pass has read. */
+  readonly onProgress?: (pass: "copying" | "checking", rows: number) => void;
 }
 
 export interface Rescued {
@@ -82,7 +84,7 @@ export async function rescueFolder(options: RescueOptions): Promise<Rescued> {
     storage.searches.areChecked = () => false;
     try {
       if (!(await replayWal(from, storage))) rescued.warnings.add(UNLOGGED);
-      for (const store of storesIn(storage)) await reviewStore(store, isWhole, rescued, options.stopping);
+      for (const store of storesIn(storage)) await reviewStore(store, isWhole, rescued, options);
       await setFeatures(unfinished, { hasChunkRows: holdsChunkRows(storage) });
     } finally {
       await storage.close();
@@ -114,7 +116,7 @@ async function changedAt(from: string): Promise<string> {
 }
 
 /** Copies the rows as they are stored. Resolves with whether all were intact. */
-async function copyRows({ from, stopping }: RescueOptions, folder: string): Promise<boolean> {
+async function copyRows({ from, stopping, onProgress }: RescueOptions, folder: string): Promise<boolean> {
   // Creates the marker and an empty data file.
   await (await openLmdbStorage({ folder })).close();
   const file = openSync(join(from, DATA_FILE), "r");
@@ -125,6 +127,7 @@ async function copyRows({ from, stopping }: RescueOptions, folder: string): Prom
       for (const rows of new Salvage(file, meta).pages()) {
         stopping.throwIfAborted();
         copied += rows.length;
+        onProgress?.("copying", copied);
         yield { rows };
       }
     };
@@ -174,13 +177,17 @@ function storesIn(storage: Storage): Storage[] {
 }
 
 /** Adds a store's values and losses to the result, and leaves the store to be checked. The index names the keys that should be there. */
-async function reviewStore(store: Storage, isWhole: boolean, rescued: Rescued, stopping: AbortSignal): Promise<void> {
+async function reviewStore(store: Storage, isWhole: boolean, rescued: Rescued, { stopping, onProgress }: RescueOptions): Promise<void> {
   let values = 0;
   let lost = 0;
   let rows = 0;
   for (const kind of [ENTRY, INDEX]) {
     for (const row of rowsIn(store, kind, prefixEnd(kind), false, () => PAGE_ROWS)) {
-      if (++rows % (64 * PAGE_ROWS) === 0) await nextRound().then(() => stopping.throwIfAborted());
+      if (++rows % (64 * PAGE_ROWS) === 0) {
+        await nextRound();
+        stopping.throwIfAborted();
+        onProgress?.("checking", rows);
+      }
       if (row instanceof DamagedRecordError) continue;
       if (kind === ENTRY) values += decodeSiblings(row.value).length;
       else if (!(valueAt(store, entryAt(keyOfRow(row.value))) instanceof Uint8Array)) {

@@ -27,9 +27,13 @@ export interface RestoreOptions {
   readonly folder: string;
   /** Aborting it ends the restore with the signal's reason. */
   readonly stopping: AbortSignal;
+  /** Called with the number of rows that this pass over the backup has read. */
+  readonly onProgress?: ((pass: Pass, rows: number) => void) | undefined;
   /** Restores only a part of a partitioned cluster. */
   readonly share?: Share | undefined;
 }
+
+type Pass = "checking" | "restoring";
 
 /** Every `of`-th partition. `number` counts from 1. */
 export interface Share {
@@ -53,10 +57,10 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   const loaded: Loaded = { about: undefined, rows: 0, hasNewKinds: false, hasChunkRows: false, agreed: undefined };
   const contents = new Contents();
   await createFolder(folder, async (unfinished) => {
-    checkSpace(folder, isPipe ? 0 : await bytesIn(piecesOf(options)));
+    checkSpace(folder, isPipe ? 0 : await bytesIn(piecesOf(options, "checking")));
     const agreedFile = join(unfinished, RESTORED_AGREED_FILE);
     const pieces = async function* (): AsyncGenerator<Piece, void, void> {
-      for await (const piece of piecesOf(options)) {
+      for await (const piece of piecesOf(options, "restoring")) {
         if (isPipe) checkSpace(folder, 0);
         contents.add(piece);
         await note(piece, loaded, agreedFile);
@@ -79,7 +83,7 @@ type Source = Omit<RestoreOptions, "folder">;
 /** Reads the whole backup, and writes nothing. Rejects like `restoreBackup`. */
 export async function checkBackup(source: Source): Promise<BackupReport> {
   const contents = new Contents();
-  for await (const piece of piecesOf(source)) contents.add(piece);
+  for await (const piece of piecesOf(source, "checking")) contents.add(piece);
   return contents.report();
 }
 
@@ -123,13 +127,16 @@ function checkFormat({ format }: About, { file, share }: Source): void {
     throw new ConcordError("invalid", `${file} is not from a partitioned cluster, so it has no shares: restore it whole`);
 }
 
-async function* piecesOf(options: Source): AsyncGenerator<Piece, void, void> {
+async function* piecesOf(options: Source, pass: Pass): AsyncGenerator<Piece, void, void> {
   const { stopping, share } = options;
   const isInShare = ({ key }: StorageChange): boolean => {
     const partition = partitionOfRow(key);
     return partition === undefined || partition % share!.of === share!.number - 1;
   };
+  let rows = 0;
   for await (const piece of readPieces(options)) {
+    rows += piece.rows.length;
+    options.onProgress?.(pass, rows);
     stopping.throwIfAborted();
     if (piece.about !== undefined) checkFormat(piece.about, options);
     yield share === undefined ? piece : { ...piece, rows: piece.rows.filter(isInShare) };

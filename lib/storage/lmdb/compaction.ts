@@ -19,7 +19,7 @@ import { diskBytes } from "./free-space.ts";
 import { readUsage, type FileUsage } from "./free-pages.ts";
 import { DATA_FILE } from "./probe.ts";
 import { reserveLeft } from "./reserve.ts";
-import { rest, withCopies, type RunningCopy } from "../backup/online-copy.ts";
+import { withCopies, type RunningCopy } from "../backup/online-copy.ts";
 
 /** One open LMDB database. */
 export interface LmdbHandle extends Storage {
@@ -33,10 +33,13 @@ export interface Searches {
   areChecked: () => boolean;
 }
 
+/** Awaited after each slice (core/pace.ts), with the number of rows that it has read. */
+type AfterSlice = (tookMs: number, rows: number) => Promise<void>;
+
 export interface CompactableStorage extends Storage {
   readonly searches: Searches;
   /** Rejects with `disk-full`, with `overloaded` if a compaction is running, or with the storage's error. The data is unchanged then. */
-  readonly compact: (stopping: AbortSignal) => Promise<Compaction>;
+  readonly compact: (stopping: AbortSignal, rest?: AfterSlice) => Promise<Compaction>;
   /** Undefined if the data file has an unknown LMDB version. */
   readonly usage: () => DataFileUsage | undefined;
 }
@@ -114,7 +117,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     await syncFolder(folder);
   };
 
-  const compact = async (stopping: AbortSignal): Promise<Compaction> => {
+  const compact = async (stopping: AbortSignal, rest: AfterSlice): Promise<Compaction> => {
     const before = readUsage(file);
     if (before === undefined) throw new ConcordError("storage-failed", `${file} has an unknown LMDB format version`);
     const reserve = Math.max(reserveLeft(folder), Math.min(RESERVE_BYTES, diskBytes(folder) / 4) - before.freeBytes / 2);
@@ -131,7 +134,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
       while (copy.left === undefined || copy.left > LAST_ROWS) {
         for (const signal of [stopping, closed.signal]) signal.throwIfAborted();
         checkSpace(folder, reserve);
-        await copySome(copy, fresh);
+        await copySome(copy, fresh, rest);
       }
       let letIn = (): void => undefined;
       gate = new Promise((resolve) => (letIn = resolve));
@@ -173,10 +176,10 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
       await written.finally(() => writes.delete(written));
     },
     close: () => (closing ??= close()),
-    compact(stopping) {
+    compact(stopping, rest = () => nextRound()) {
       if (closing !== undefined) return Promise.reject(new ConcordError("stopping", "the storage is closed"));
       if (compacting !== undefined) return Promise.reject(new ConcordError("overloaded", "the data file is already being compacted"));
-      compacting = compact(stopping).finally(() => (compacting = undefined));
+      compacting = compact(stopping, rest).finally(() => (compacting = undefined));
       return compacting;
     },
     usage() {
@@ -187,7 +190,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
 }
 
 /** Reads rows in parts, pausing in between, and writes them as one batch. */
-async function copySome(copy: RunningCopy, fresh: Storage): Promise<void> {
+async function copySome(copy: RunningCopy, fresh: Storage, rest: AfterSlice): Promise<void> {
   const rows: StorageChange[] = [];
   let bytes = 0;
   while (rows.length < BATCH_ROWS && bytes < BATCH_BYTES && copy.left !== 0) {
@@ -197,11 +200,11 @@ async function copySome(copy: RunningCopy, fresh: Storage): Promise<void> {
       bytes += key.length + (value?.length ?? 0);
       rows.push({ key, value });
     }
-    await rest(performance.now() - begunMs);
+    await rest(performance.now() - begunMs, part.rows.length);
   }
   const begunMs = performance.now();
   const written = fresh.write(rows);
-  await Promise.all([written, rest(performance.now() - begunMs)]);
+  await Promise.all([written, rest(performance.now() - begunMs, 0)]);
 }
 
 /** Throws `disk-full` if the disk has fewer than `needed` bytes free. */

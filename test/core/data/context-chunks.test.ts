@@ -7,7 +7,7 @@ import { Context } from "../../../lib/core/data/context.ts";
 import { DEFAULT_DIGEST_KEY } from "../../../lib/core/data/digest.ts";
 import type { StorageChange } from "../../../lib/core/ports.ts";
 import { ContextRows, loadContext } from "../../../lib/core/rows/context-rows.ts";
-import { hashOfContext } from "../../../lib/core/rows/store-records.ts";
+import { hashOfContext } from "../../../lib/core/data/context-hash.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { holds, holdsAsync } from "../../support/property.ts";
 

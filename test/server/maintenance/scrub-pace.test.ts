@@ -1,4 +1,5 @@
 /** The scrub after a start gives way to a repair. */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import test from "ava";
 import { createScrubPace } from "../../../lib/server/maintenance/scrub-pace.ts";
 import { waitFor } from "../../support/wait.ts";
@@ -13,7 +14,7 @@ test("the scrub after a start gets no slices while the node repairs, and goes on
       return isRepairing ? "b" : undefined;
     },
   };
-  const pace = createScrubPace({ replica, tick: () => void scrubber.slices++ });
+  const pace = createScrubPace({ replica, scrubSlice: async () => scrubber.slices++ }, () => nextTurn());
   t.teardown(() => pace.stop());
   pace.start();
   await waitFor("three turns of the timer", () => asked >= 3);
