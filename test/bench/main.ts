@@ -12,6 +12,9 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   groups: () => import("./collections/groups.ts"),
   repair: () => import("./repair.ts"),
   recovery: () => import("./recovery/main.ts"),
+  age: () => import("./age/main.ts"),
+  background: () => import("./age/background.ts"),
+  capacity: () => import("./age/capacity.ts"),
   wire: () => import("./wire.ts"),
   ring: () => import("./ring/ring.ts"),
 };

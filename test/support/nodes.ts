@@ -15,6 +15,9 @@ export type OptionsOf = (at: number) => Partial<ServeOptions>;
 /** Ping on every tick, and repair without a random delay. */
 const TUNING = { pingEveryMs: 1, jitterMs: 0 };
 
+/** A process runs one test at a time, so these are its nodes. */
+const started = new Set<TestNode>();
+
 /** Captures all log lines above debug level. */
 export function logInto(lines: string[]): Log {
   return { write: (level, line) => void (level === "debug" || lines.push(line)) };
@@ -24,8 +27,10 @@ export function logInto(lines: string[]): Log {
 export async function startTimedNode(t: Teardown, options: Partial<ServeOptions> = {}): Promise<TestNode> {
   const lines: string[] = [];
   const node = await startNode({ port: 0, peers: [], log: logInto(lines), ...options });
-  t.teardown(() => node.stop());
-  return { ...node, lines };
+  const testNode = { ...node, lines };
+  started.add(testNode);
+  t.teardown(() => node.stop().finally(() => started.delete(testNode)));
+  return testNode;
 }
 
 /** A node that ticks only when the test does, as in `until`. */
@@ -68,11 +73,12 @@ export async function startProxiedCluster<Proxy extends { readonly url: string }
   return (await Promise.all(ports.map(start))).map((node, at) => ({ ...node, proxy: proxies[at]! }));
 }
 
-/** Ticks the nodes until the condition is truthy. */
+/** Ticks the nodes until the condition is truthy. If it gives up, its error shows the logs of all nodes of the test. */
 export async function until(what: string, condition: () => unknown, nodes: readonly Pick<RunningNode, "tick">[] = []): Promise<void> {
-  await waitFor(what, async () => {
+  const poll = async (): Promise<boolean> => {
     if (await condition()) return true;
     for (const node of nodes) node.tick();
     return false;
-  });
+  };
+  await waitFor(what, poll, { nodes: [...started] });
 }

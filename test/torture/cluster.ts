@@ -18,10 +18,15 @@ export interface TortureCluster {
 
 const READ_TRIES = 10;
 
-export async function startTortureCluster(t: Teardown, wrap: (node: number) => readonly string[] = () => []): Promise<TortureCluster> {
+export async function startTortureCluster(
+  t: Teardown,
+  wrap: (node: number) => readonly string[] = () => [],
+  flags: readonly string[] = [],
+): Promise<TortureCluster> {
   const { nodes, proxies } = await startProcessCluster(t, {
     count: 3,
     proxied: true,
+    flags,
     each: (at) => ({ name: `node${at}`, wrap: wrap(at) }),
   });
   return { nodes, proxies, urls: nodes.map(({ url }) => url) };

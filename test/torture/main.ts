@@ -63,9 +63,14 @@ const kinds: Readonly<Record<string, Torture>> = {
   clock: { count: 40, what: "clock skew, clock jumps and daylight saving changes", load: () => import("./clock.ts") },
   fuzz: { count: 500_000, what: "malformed HTTP requests and meaningless bodies", load: () => import("./fuzz.ts") },
   soak: {
-    count: 15,
-    what: "minutes of overwrites and deletes with a fault every 30 s; checks for leaks",
+    count: 30,
+    what: "minutes of overwrites, deletes and applications with a fault every 30 s; checks for leaks",
     load: () => import("./soak.ts"),
+  },
+  "soak-voters": {
+    count: 30,
+    what: "the same applications and faults with three voters",
+    load: () => import("./soak.ts").then(({ run, USUAL }) => ({ run: (seeds) => run(seeds, { ...USUAL, hasVoters: true }) })),
   },
 };
 

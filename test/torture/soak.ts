@@ -1,19 +1,23 @@
 /**
- * A long run of three nodes with overwrites, deletes and a fault every 30 seconds. Each round ends by deleting all its keys. One node is
- * never killed; its memory, file descriptors and data file must not keep growing.
+ * A long run of three nodes with overwrites, deletes, applications and a fault every 30 seconds. Each round ends by deleting its keys. One
+ * node is never killed; its memory, file descriptors and data file must not keep growing.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { withTeardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
+import { startApplications, type Visits } from "./applications.ts";
 import { tryRequest, startClients, type ClientsOptions } from "./clients.ts";
 import { agreedContents, startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { faultOf } from "./faults.ts";
 import { Ledger } from "./ledger.ts";
 import { playSeeds, type Seeds } from "./seeds.ts";
-import { lastOf, sampleOf, slopeOf, type Sample } from "./slopes.ts";
+import { peaksOf, SAMPLED, sampleOf, type Measure, type Sample } from "./samples.ts";
 
 export interface SoakOptions {
   readonly faultsPerRound: number;
   readonly faultEveryMs: number;
+  /** Only the applications run then, because the ledger describes the default mode. */
+  readonly hasVoters?: boolean;
   readonly clients?: Pick<ClientsOptions, "thinkMs">;
 }
 
@@ -21,70 +25,87 @@ export interface SoakFigures {
   rounds: number;
   faults: number;
   acknowledged: number;
+  readonly visits: Visits;
   readonly samples: Sample[];
   broken: string[];
 }
 
-const SAMPLE_EVERY_MS = 1_000;
 const MIB = 1024 * 1024;
-/** The number of connections varies, but more descriptors than this indicate a leak. */
-const DESCRIPTORS_MAX = 200;
-/** A round writes a few hundred kilobytes, and an emptied store reuses its pages. */
-const FILE_BYTES_MAX = 64 * MIB;
-/** Several times the memory of a small Node.js server under load. */
-const MEMORY_BYTES_MAX = 512 * MIB;
 
-/** By default a round takes a minute. */
-export async function run(seeds: Seeds, options: SoakOptions = { faultsPerRound: 2, faultEveryMs: 30_000 }): Promise<SoakFigures> {
+/** `most` is several times what a node needs. `slack` is the growth that still counts as a plateau. */
+const LIMITS: Readonly<Record<Measure, { readonly most: number; readonly slack: number }>> = {
+  memoryBytes: { most: 512 * MIB, slack: 48 * MIB },
+  heapBytes: { most: 192 * MIB, slack: 4 * MIB },
+  bufferBytes: { most: 256 * MIB, slack: 8 * MIB },
+  fileBytes: { most: 64 * MIB, slack: 4 * MIB },
+  descriptors: { most: 200, slack: 10 },
+};
+
+const PERIODS = 6;
+
+/** In a shorter run, the bounded caches and lists are still filling. */
+const PLATEAU_FROM_ROUNDS = 30;
+
+/** A round takes a minute. */
+export const USUAL: SoakOptions = { faultsPerRound: 2, faultEveryMs: 30_000, clients: { thinkMs: 100 } };
+
+export async function run(seeds: Seeds, options = USUAL): Promise<SoakFigures> {
   const { from, log } = seeds;
-  const figures: SoakFigures = { rounds: 0, faults: 0, acknowledged: 0, samples: [], broken: [] };
+  const figures: SoakFigures = { rounds: 0, faults: 0, acknowledged: 0, visits: { completed: 0, failed: 0 }, samples: [], broken: [] };
   await withTeardown(async (t) => {
-    const cluster = await startTortureCluster(t);
-    const [watched] = cluster.nodes;
-    const sampling = setInterval(() => {
-      void sampleOf(watched!.pid, watched!.options.folder!).then((sample) => sample !== undefined && figures.samples.push(sample));
-    }, SAMPLE_EVERY_MS);
-    t.teardown(() => clearInterval(sampling));
+    const flags = options.hasVoters === true ? ["--voters=node0,node1,node2"] : [];
+    const cluster = await startTortureCluster(t, (at) => (at === 0 ? SAMPLED : []), flags);
     figures.broken = await playSeeds(seeds, (round) => playRound(cluster, options, round, figures));
   });
-  const { samples, faults, acknowledged, broken } = figures;
-  const limits = { descriptors: DESCRIPTORS_MAX, fileBytes: FILE_BYTES_MAX, memoryBytes: MEMORY_BYTES_MAX } as const;
-  for (const [measure, most] of Object.entries(limits) as [keyof typeof limits, number][]) {
-    if (lastOf(samples, measure) > most) broken.push(`${measure} reached ${lastOf(samples, measure)}, the limit is ${most}`);
+  const { rounds, samples, faults, acknowledged, visits, broken } = figures;
+  for (const measure of Object.keys(LIMITS) as Measure[]) {
+    const { most, slack } = LIMITS[measure];
+    const peaks = peaksOf(samples, measure, PERIODS);
+    const shown = peaks.map((peak) => (measure === "descriptors" ? peak : `${(peak / MIB).toFixed(1)} MiB`)).join(", ");
+    log(`${measure}, the peak in each of ${PERIODS} periods: ${shown}`);
+    if (peaks.at(-1)! > most) broken.push(`${measure} is over ${most}: ${shown}`);
+    if (rounds >= PLATEAU_FROM_ROUNDS && peaks.at(-1)! > Math.max(...peaks.slice(0, -2)) + slack) broken.push(`${measure} keeps growing`);
   }
-  const mebibytes = (bytes: number): string => (bytes / MIB).toFixed(1);
   log(
-    `${figures.rounds} rounds from seed ${from}, ${faults} faults, ${acknowledged} acknowledged writes, ${samples.length} samples of one node: memory ` +
-      `${mebibytes(lastOf(samples, "memoryBytes"))} MiB (${mebibytes(slopeOf(samples, "memoryBytes"))} MiB an hour), ` +
-      `file ${mebibytes(lastOf(samples, "fileBytes"))} MiB (${mebibytes(slopeOf(samples, "fileBytes"))} MiB an hour), ` +
-      `descriptors ${lastOf(samples, "descriptors")} (${slopeOf(samples, "descriptors").toFixed(1)} an hour); ${broken.length} violations`,
+    `${rounds} rounds from seed ${from}, ${faults} faults, ${acknowledged} acknowledged writes in the ledger, ${visits.completed} visits ` +
+      `of applications and ${visits.failed} interrupted ones; ${broken.join("; ") || "no violation"}`,
   );
   return figures;
 }
 
 async function playRound(
   cluster: TortureCluster,
-  { faultsPerRound, faultEveryMs, clients: clientOptions }: SoakOptions,
+  { faultsPerRound, faultEveryMs, hasVoters, clients: clientOptions }: SoakOptions,
   round: number,
   figures: SoakFigures,
 ): Promise<string[]> {
   const ledger = new Ledger();
-  const clients = startClients({
-    urls: cluster.urls,
-    ledger,
-    seed: `soak ${round}`,
-    prefix: `soak${round}/`,
-    deletes: 0.4,
-    ...clientOptions,
-  });
+  const { visits } = figures;
+  const stopApplications = startApplications(cluster.nodes[0]!, visits);
+  const clients =
+    hasVoters === true
+      ? undefined
+      : startClients({
+          urls: cluster.urls,
+          ledger,
+          seed: `soak ${round}`,
+          prefix: `soak${round}/`,
+          deletes: 0.4,
+          ...clientOptions,
+        });
   try {
     for (let i = 0; i < faultsPerRound; i++) {
       const fault = faultOf("soak", round * faultsPerRound + i, ["kill", "network", "pause"], [1, 2]);
       await Promise.all([fault.inject(cluster, (node) => ledger.died(node)), sleep(faultEveryMs)]);
       figures.faults++;
+      const { completed } = visits;
+      await waitFor("a visit after the fault", () => visits.completed > completed, cluster).catch((error: Error) => {
+        throw new Error(`${visits.lastError}; ${error.message}`);
+      });
+      figures.samples.push(await sampleOf(cluster.nodes[0]!));
     }
   } finally {
-    await clients.stop();
+    await Promise.all([clients?.stop(), stopApplications()]);
   }
   const keys = ledger.keys();
   ledger.settle(await agreedContents(cluster, keys));

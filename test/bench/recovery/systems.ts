@@ -92,11 +92,11 @@ export async function startValkey(t: Teardown, { program }: RedisProgram, parent
   };
 }
 
-async function statusOf({ url }: Server): Promise<NodeReport> {
+export async function statusOf({ url }: Server): Promise<NodeReport> {
   return JSON.parse(await text(`${url}/status`)) as NodeReport;
 }
 
-async function primaryOf(servers: readonly Server[]): Promise<Server | undefined> {
+export async function primaryOf(servers: readonly Server[]): Promise<Server | undefined> {
   const views = (await Promise.all(servers.map(statusOf))).map(({ primary }) => primary);
   return servers[views.findIndex((view) => view?.role === "primary" && view.voters?.spare === 1)];
 }
