@@ -69,7 +69,11 @@ export async function bundleCommand() {
   const engine = "./node_modules/lua-redis-wasm";
   const options = { ...OPTIONS, outdir: "dist/cmd", minifyWhitespace: true, write: false };
   const alias = { "lua-redis-wasm": `${engine}/dist/index.node.mjs` };
-  const entryPoints = { main: "cmd/bin.ts", "wire-cutter": "cmd/commands/up/wire-cutter.ts" };
+  const entryPoints = {
+    main: "cmd/bin.ts",
+    "wire-cutter": "cmd/commands/up/wire-cutter.ts",
+    "seed-player": "cmd/commands/simulate/seed-player.ts",
+  };
   const results = await Promise.all([
     build({ ...options, entryPoints, plugins: [FEWER_CHUNKS] }),
     build({ ...options, entryPoints: ["lib/api/commands/scripting/worker.ts"], alias, splitting: false }),

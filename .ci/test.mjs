@@ -93,7 +93,7 @@ async function runFullSteps() {
 
 async function simulate(from, seedsByMode) {
   for (const [mode, seeds] of Object.entries(seedsByMode)) {
-    const args = ["simulate", mode, `--from=${from}`, `--seeds=${seeds}`].filter(Boolean);
+    const args = ["simulate", mode, `--from=${from}`, `--seeds=${seeds}`, "--jobs=1"].filter(Boolean);
     await step(args.join(" "), ["dist/cmd/main.js", ...args]);
   }
 }

@@ -49,7 +49,7 @@ const COMMANDS: Readonly<Record<string, readonly [description: string, load: () 
   restore: ["restores a data folder or keys from a backup", async () => (await import("./commands/restore.ts")).restore],
   compact: ["shrinks a node's data file", async () => (await import("./commands/compact.ts")).compact],
   lesson: ["lists the lessons and checks their exercises", async () => (await import("./commands/lesson/lesson.ts")).lesson],
-  simulate: ["tests the guarantees in simulated clusters", async () => (await import("./commands/simulate.ts")).simulateCommand],
+  simulate: ["tests the guarantees in simulated clusters", async () => (await import("./commands/simulate/simulate.ts")).simulateCommand],
 };
 
 const GROUPS = {

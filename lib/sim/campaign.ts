@@ -1,38 +1,70 @@
-/** Runs seeds in sequence until one fails, and collects coverage and convergence times. */
+/** Runs many seeds, and collects their failures, coverage and convergence times. */
 import { Coverage } from "./coverage.ts";
 import { generatePlan, type PlanLimits } from "./generate/generate.ts";
 import type { Plan } from "./plan.ts";
 import { shrink } from "./shrink.ts";
-import { simulate, type Outcome } from "./simulate.ts";
+import { simulate } from "./simulate.ts";
+
+/** Plain data, so that it can come from another process. */
+export interface SeedResult {
+  readonly failure: Violation | undefined;
+  readonly rounds: number;
+  readonly covered: Coverage["counts"];
+}
+
+interface Violation {
+  readonly check: string;
+  readonly detail: string;
+}
+
+export interface FailedSeed extends Violation {
+  readonly seed: number;
+}
 
 export interface Campaign {
-  readonly seeds: number;
+  seeds: number;
   readonly coverage: Coverage;
   /** Histogram: the number of seeds, by the ping rounds that they needed to converge. */
-  readonly rounds: ReadonlyMap<number, number>;
-  readonly failed: { readonly plan: Plan; readonly outcome: Outcome } | undefined;
+  readonly rounds: Map<number, number>;
+  readonly failed: FailedSeed[];
 }
+
+export type Player = typeof playSeed;
 
 export interface CampaignOptions {
   readonly from: number;
   readonly count: number;
   readonly limits?: PlanLimits;
-  /** Called after each seed. */
-  readonly onSeed?: (done: number) => void;
+  /** Each plays one seed at a time. */
+  readonly players?: readonly Player[];
+  /** Asked before each seed. */
+  readonly isOver?: () => boolean;
+  readonly onSeed?: (campaign: Campaign, failed: FailedSeed | undefined) => void;
 }
 
-export async function runSeeds({ from, count, limits, onSeed }: CampaignOptions): Promise<Campaign> {
-  const coverage = new Coverage();
-  const rounds = new Map<number, number>();
-  for (let done = 0; done < count; done++) {
-    const plan = generatePlan(from + done, limits);
-    const outcome = await simulate(plan);
-    coverage.add(outcome.coverage);
-    if (outcome.failure !== undefined) return { seeds: done + 1, coverage, rounds, failed: { plan, outcome } };
-    rounds.set(outcome.rounds, (rounds.get(outcome.rounds) ?? 0) + 1);
-    onSeed?.(done + 1);
-  }
-  return { seeds: count, coverage, rounds, failed: undefined };
+export async function playSeed(seed: number, limits: PlanLimits): Promise<SeedResult> {
+  const { failure, rounds, coverage } = await simulate(generatePlan(seed, limits));
+  return { failure, rounds, covered: coverage.counts };
+}
+
+export async function runSeeds({ from, count, limits = {}, players = [playSeed], isOver, onSeed }: CampaignOptions): Promise<Campaign> {
+  const campaign: Campaign = { seeds: 0, coverage: new Coverage(), rounds: new Map(), failed: [] };
+  let begun = 0;
+  const keepPlaying = async (play: Player): Promise<void> => {
+    while (begun < count && isOver?.() !== true) {
+      const seed = from + begun++;
+      const { failure, rounds, covered } = await play(seed, limits);
+      const failed = failure && { ...failure, seed };
+      campaign.seeds++;
+      for (const [name, times] of covered) campaign.coverage.count(name, times);
+      if (failed === undefined) campaign.rounds.set(rounds, (campaign.rounds.get(rounds) ?? 0) + 1);
+      else campaign.failed.push(failed);
+      onSeed?.(campaign, failed);
+    }
+  };
+  await Promise.all(players.map(keepPlaying));
+  campaign.failed.sort((a, b) => a.seed - b.seed);
+  return campaign;
 }
 
 /** The smallest plan found that fails the same check. */

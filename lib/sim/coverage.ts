@@ -124,8 +124,8 @@ export class Coverage {
     return this.#counts.get(name) ?? 0;
   }
 
-  add(other: Coverage): void {
-    for (const [name, times] of other.#counts) this.count(name, times);
+  get counts(): [Covered, number][] {
+    return [...this.#counts];
   }
 
   missing(mode: Mode = "full-copy"): Covered[] {

@@ -18,6 +18,8 @@ export interface Plan {
   readonly faults: readonly PlannedFault[];
   /** When operations and faults stop. The rounds to convergence are counted from here. */
   readonly endMs: number;
+  /** The run ends as soon as its final checks hold. Otherwise it idles on, which can show a late fault. */
+  readonly endsEarly?: boolean;
 }
 
 export interface PlannedNode {

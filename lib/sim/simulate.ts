@@ -44,6 +44,8 @@ const NEXT_SWEEP_MS = 2_000;
 /** Equal data may come before the election. On slow disks that takes up to 20 syncs, and the admission of the voters 10 more. */
 const SETTLING_SYNCS = 30;
 
+const IDLE_STEP_MS = 2_000;
+
 const CHECK_EVERY_TICKS = 20;
 const LIMITS_EVERY_TICKS = 4;
 
@@ -87,9 +89,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   await run(world, plan.endMs);
   faults.heal();
   const rounds = world.failure === undefined ? await converge(world, [...machines.values()]) : 0;
-  const syncMs = plan.primary?.limits?.syncMs;
-  if (syncMs !== undefined) await run(world, world.events.nowMs + SETTLING_SYNCS * syncMs);
-  if (world.failure === undefined) checkPrimary?.();
+  await idle(world, [...machines.values()], checkPrimary);
   // A copy, because a run that fails can leave a node starting, which logs more lines later.
   return { failure: world.failure, coverage: world.coverage, rounds, transcript: [...(world.transcript ?? [])] };
 }
@@ -123,11 +123,8 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
       if (hasExpiringCollections(world.plan)) checkExpiringCollections(world, machines);
       if (hasStreamRecords(world.plan)) checkStreamRecords(world, machines);
       checkPeers(world, machines);
-      const equalMs = world.events.nowMs;
-      await run(world, equalMs + NEXT_SWEEP_MS);
+      await run(world, world.events.nowMs + NEXT_SWEEP_MS);
       for (const machine of machines) checkSwept(world, machine);
-      await run(world, equalMs + ROUNDS_TO_KNOW_ALL * ROUND_MS);
-      checkAllKnown(world, machines);
       return rounds;
     }
     if (rounds > (isRing ? RING_ROUNDS_MAX : ROUNDS_MAX)) break;
@@ -137,6 +134,23 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
     `${whyDifferent() ?? "a disk is still damaged"} ${rounds} rounds after the last fault and the last write`,
   );
   return rounds;
+}
+
+/** Lets the converged cluster run on, and then makes the final checks. */
+async function idle(world: World, machines: readonly Machine[], checkPrimary: (() => void) | undefined): Promise<void> {
+  const { plan, events } = world;
+  const checkMembers = (): void => checkAllKnown(world, machines);
+  const phases = [
+    { forMs: ROUNDS_TO_KNOW_ALL * ROUND_MS - NEXT_SWEEP_MS, check: checkMembers },
+    { forMs: SETTLING_SYNCS * (plan.primary?.limits?.syncMs ?? 0), check: checkPrimary },
+  ];
+  for (const { forMs, check } of phases) {
+    for (let leftMs = forMs; leftMs > 0; leftMs -= IDLE_STEP_MS) {
+      if (plan.endsEarly === true && world.passes(() => phases.forEach((phase) => phase.check?.()))) return;
+      await run(world, events.nowMs + Math.min(leftMs, IDLE_STEP_MS));
+    }
+    if (world.failure === undefined) check?.();
+  }
 }
 
 /** Ticks once a second, with a random phase for each machine. */

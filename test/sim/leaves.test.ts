@@ -7,7 +7,7 @@ import { longTest } from "../support/long.ts";
 
 longTest("nodes leave for good, return, leave together and give up, and nothing is lost or revived", async (t) => {
   const { failed, coverage } = await runSeeds({ from: 1, count: 12, limits: { faults: ["leave"] } });
-  t.is(failed?.outcome.failure, undefined);
+  t.deepEqual(failed, []);
   for (const name of ["leave-for-good", "leave-and-return", "leave-simultaneous", "leave-given-up"] as const)
     t.true(coverage.of(name) > 0, name);
 });

@@ -15,25 +15,18 @@ export interface Trial extends Omit<Mutant, "name" | "file" | "find" | "replace"
   readonly seed: number;
 }
 
-interface Violation {
+export interface TrialResult {
   readonly check?: string | undefined;
   readonly detail?: string | undefined;
 }
-
-export interface TrialResult extends Violation {
-  readonly cpuMs: number;
-}
-
-let cpuAtStart = process.cpuUsage();
 
 // A crash ends the search, but does not count as catching the bug (mutant-verdict.ts).
 process.on("unhandledRejection", (error) => report({ check: CRASHED, detail: String(error) }));
 // The report is deferred, so that a pending unhandled rejection comes first.
 process.on("message", (trial: Trial) => void run(trial).then((violation) => setImmediate(report, violation)));
 
-async function run({ bug, seed, faults, ring, primary, laws, scenario, plan }: Trial): Promise<Violation> {
+async function run({ bug, seed, faults, ring, primary, laws, scenario, plan }: Trial): Promise<TrialResult> {
   Object.assign(globalThis, { plantedBug: bug });
-  cpuAtStart = process.cpuUsage();
   if (scenario !== undefined) return { check: (await play(scenario)).violation, detail: scenario };
   if (laws === true) return checkLaws(seed);
   // Four nodes are enough for every move, and keep a run short.
@@ -41,7 +34,7 @@ async function run({ bug, seed, faults, ring, primary, laws, scenario, plan }: T
   return (await simulate(plan === undefined ? generatePlan(seed, limits) : foundPlan(plan, seed))).failure ?? {};
 }
 
-async function checkLaws(seed: number): Promise<Violation> {
+async function checkLaws(seed: number): Promise<TrialResult> {
   for (const { title, property, numRuns } of LAWS) {
     const { failed, errorInstance } = await fc.check(property, { seed, numRuns, endOnFailure: true });
     if (failed) return { check: errorInstance instanceof AssertionError ? title : CRASHED, detail: String(errorInstance) };
@@ -49,7 +42,6 @@ async function checkLaws(seed: number): Promise<Violation> {
   return {};
 }
 
-function report({ check, detail }: Violation): void {
-  const { user, system } = process.cpuUsage(cpuAtStart);
-  process.send!({ check, detail, cpuMs: (user + system) / 1000 } satisfies TrialResult);
+function report({ check, detail }: TrialResult): void {
+  process.send!({ check, detail });
 }

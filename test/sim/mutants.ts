@@ -17,9 +17,9 @@ import { withSwitches } from "./mutant-switches.ts";
 import { MUTANTS, type Mutant } from "./mutant-table.ts";
 import { CRASHED, problemOf, whyNotCaught, type MutantResult } from "./mutant-verdict.ts";
 
-/** The search for one bug, in CPU time, so that a busy machine finds the same bugs. */
-const BUDGET_MS = 60_000;
-const RESEED_BUDGET_MS = 15 * 60_000;
+/** The search for one bug. It counts seeds, so that every machine finds the same bugs. */
+const BUDGET_SEEDS = 100;
+const RESEED_BUDGET_SEEDS = 2_000;
 
 /** One seed takes a few seconds at most. */
 const HANG_MS = 5 * 60_000;
@@ -126,14 +126,13 @@ function searchFor(mutant: Mutant): Promise<MutantResult | string> {
 }
 
 async function searchIn(copy: Copy, mutant: Mutant): Promise<MutantResult | string> {
-  let leftMs = reseeds ? RESEED_BUDGET_MS : BUDGET_MS;
+  const budget = reseeds ? RESEED_BUDGET_SEEDS : BUDGET_SEEDS;
   for (let seeds = 1, seed = seedOf(mutant); ; seeds++, seed++) {
     const outcome = await copy.run({ ...trialOf(mutant, seed), bug: mutant.name });
     if (typeof outcome === "string") return outcome;
-    const { check, detail, cpuMs } = outcome;
-    leftMs -= cpuMs;
+    const { check, detail } = outcome;
     // A scenario is the same with every seed.
-    if (check !== undefined || leftMs <= 0 || mutant.scenario !== undefined) return { seeds, seed, check, detail };
+    if (check !== undefined || seeds === budget || mutant.scenario !== undefined) return { seeds, seed, check, detail };
     if (seeds % 100 === 0) console.log(`… ${mutant.name}: ${seeds} seeds so far`);
   }
 }

@@ -7,13 +7,13 @@ import { longTest } from "../support/long.ts";
 
 longTest("a sample of rings passes all checks while copies move", async (t) => {
   const { failed, coverage } = await runSeeds({ from: 4, count: 4, limits: { ring: true } });
-  t.is(failed?.outcome.failure, undefined);
+  t.deepEqual(failed, []);
   for (const name of ["filled", "closed", "dropped-copy", "split-batch"] as const) t.true(coverage.of(name) > 0, name);
 });
 
 longTest("a sample of rings with zones passes all checks while whole zones fail", async (t) => {
   const { failed, coverage } = await runSeeds({ from: 1, count: 4, limits: { ring: "zones", nodes: 4, operations: 20, faults: [] } });
-  t.is(failed?.outcome.failure, undefined);
+  t.deepEqual(failed, []);
   for (const name of ["zone-outage", "zone-outage-survived", "dropped-copy"] as const) t.true(coverage.of(name) > 0, name);
 });
 

@@ -35,7 +35,7 @@ test("different seeds give different plans", (t) => {
 // Which rare events a small sample reaches is luck. The 500 seeds of `npm run test:full` fail unless they reach every event.
 longTest("a sample of seeds passes all checks, and a campaign adds up the coverage of its seeds", async (t) => {
   const { seeds, failed, coverage, rounds } = await runSeeds({ from: 500, count: 5 });
-  t.is(failed?.outcome.failure, undefined);
+  t.deepEqual(failed, []);
   t.is(seeds, 5);
   t.true(Math.max(...rounds.keys()) <= ROUNDS_MAX);
   const expected = new Coverage();
@@ -49,7 +49,7 @@ for (const mode of [{}, { ring: true }, { primary: true }])
     `wrong addresses remove no member, and the nodes converge: ${JSON.stringify(mode)}`,
     async (t) => {
       const { failed } = await runSeeds({ from: 1, count: 4, limits: { ...mode, nodes: 3, operations: 20, faults: ["wrong-address"] } });
-      t.is(failed?.outcome.failure, undefined);
+      t.deepEqual(failed, []);
     },
   );
 

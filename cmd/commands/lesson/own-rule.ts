@@ -1,7 +1,7 @@
 /** The exercises of the merge rule lesson. They need no running node: the simulator tests the student's file. */
 import { judge, weigh } from "../../../lib/sim/rule/judge.ts";
 import type { MergeRule } from "../../../lib/sim/rule/rule.ts";
-import { loadRule, SCHEDULES } from "../simulate-rule.ts";
+import { loadRule, SCHEDULES } from "../simulate/rule.ts";
 import type { Missing } from "./cluster-view.ts";
 
 /** The maximum size of a node's state, in characters. Enough for a few values and a version vector. */

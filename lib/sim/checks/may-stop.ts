@@ -98,7 +98,8 @@ class Operator {
     if (this.#others.some((other) => other.disk.damaged)) return;
     const all = this.#others.map((other) => other.disk);
     // A voter's rewind may have brought a value back here too.
-    const revived = deleted.find((record) => !disk.isLive(record.dot) && fateOf(record, all) === "live");
+    const isRewound = ({ dot }: WriteRecord): boolean => this.#world.plan.primary?.voters !== undefined && disk.isLive(dot);
+    const revived = deleted.find((record) => !isRewound(record) && fateOf(record, all) === "live");
     if (revived !== undefined) this.#world.fail("only-copy", `${name} may stop, but no other disk knows that ${revived.key} was replaced`);
     for (const record of records.filter(({ dot }) => disk.isLive(dot))) {
       const what = `${name} may stop, but ${this.#world.ledger.label(record.dot)} of ${record.key}`;

@@ -31,7 +31,8 @@ export interface PlanLimits {
 }
 
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
-  const plan = generateYoungPlan(seed, limits);
+  // Seven is prime to the periods of the other special seeds, so each kind sometimes keeps its idle end.
+  const plan = { ...generateYoungPlan(seed, limits), endsEarly: seed >= 100 && seed % 7 !== 0 };
   return isUsedSeed(seed) && limits.operations === undefined ? withUsedStore(plan) : plan;
 }
 

@@ -89,6 +89,17 @@ export class World {
     this.log(() => `FAILED ${check}: ${detail}`);
   }
 
+  /** Tries checks that may still fail, and leaves no trace of a failure. */
+  passes(checks: () => void): boolean {
+    if (this.failure !== undefined) return false;
+    const lines = this.transcript?.length ?? 0;
+    checks();
+    const hasPassed = this.failure === undefined;
+    this.failure = undefined;
+    this.transcript?.splice(lines);
+    return hasPassed;
+  }
+
   /** Call this after a disk has lost records and its store has been reopened. */
   recomputeFates(): void {
     const holdings = [...this.disks.values()].filter((disk) => !disk.damaged && !disk.isRetired);

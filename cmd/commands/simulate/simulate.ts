@@ -1,19 +1,22 @@
 /**
- * `concord simulate`: runs one simulated cluster per seed, in virtual time, until a guarantee is violated.
+ * `concord simulate`: runs one simulated cluster per seed, in virtual time, on all cores.
  *
- * A failing seed is shrunk and printed with its transcript. A large passing run must also cover every fault and code path. Otherwise a
+ * The first failing seed is shrunk and printed with its transcript. A large passing run must also cover every fault and code path. Otherwise a
  * simulator that had stopped injecting faults would still pass.
  */
-import { FAULT_NAMES, formatFault, formatOperation, RING_FAULT_NAMES, type FaultName, type Plan } from "../../lib/sim/plan.ts";
-import { runSeeds, shrinkFailure, type Campaign } from "../../lib/sim/campaign.ts";
-import type { Mode } from "../../lib/sim/coverage.ts";
-import { generatePlan, type PlanLimits } from "../../lib/sim/generate/generate.ts";
-import { VOTER_FAULT_NAMES } from "../../lib/sim/generate/voters.ts";
-import { RING_ROUNDS_MAX, ROUNDS_MAX, simulate, type Outcome } from "../../lib/sim/simulate.ts";
-import { createCommand } from "../cli/command.ts";
-import { EXIT, usageFailure } from "../cli/exit.ts";
-import { judgeRule, SCHEDULES } from "./simulate-rule.ts";
-import type { Output } from "../cli/terminal.ts";
+import { availableParallelism } from "node:os";
+import { FAULT_NAMES, formatFault, formatOperation, RING_FAULT_NAMES, type FaultName, type Plan } from "../../../lib/sim/plan.ts";
+import { runSeeds, shrinkFailure, type Campaign, type CampaignOptions, type FailedSeed } from "../../../lib/sim/campaign.ts";
+import type { Mode } from "../../../lib/sim/coverage.ts";
+import { generatePlan, type PlanLimits } from "../../../lib/sim/generate/generate.ts";
+import { VOTER_FAULT_NAMES } from "../../../lib/sim/generate/voters.ts";
+import { RING_ROUNDS_MAX, ROUNDS_MAX, simulate } from "../../../lib/sim/simulate.ts";
+import { createCommand } from "../../cli/command.ts";
+import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
+import { listenForStop } from "../../cli/signals.ts";
+import { CRASHED, Job } from "./job.ts";
+import { judgeRule, SCHEDULES } from "./rule.ts";
+import type { Output } from "../../cli/terminal.ts";
 
 /** Runs with at least this many seeds must reach full coverage. */
 const COVERAGE_FROM_SEEDS: Readonly<Record<Mode, number>> = { "full-copy": 400, ring: 400, primary: 60, voters: 60 };
@@ -31,12 +34,14 @@ export const simulateCommand = createCommand({
   summary: "tests the guarantees in simulated clusters",
   details: [
     "Each seed generates a plan of nodes, clients and faults, which runs in virtual time. The same seed always produces exactly the " +
-      "same run.",
+      "same run. A run goes on after a failure, and ends with the command that replays each failing seed, also after Ctrl-C.",
     `Faults: ${FAULT_NAMES.join(", ")}.`,
     `Faults with --ring: ${RING_FAULT_NAMES.join(", ")}.`,
   ],
   args: {
     seeds: { type: "string", description: `The number of seeds to run. Default: ${SEEDS}.`, valueHint: String(SEEDS) },
+    minutes: { type: "string", description: "Runs seeds for this long, or until --seeds have run.", valueHint: "30" },
+    jobs: { type: "string", description: "The number of processes. Default: one per core.", valueHint: "2" },
     from: { type: "string", description: "The first seed.", valueHint: "1", default: "1" },
     seed: { type: "string", description: "Runs this seed twice and prints the transcript.", valueHint: "42" },
     ring: { type: "boolean", description: "Simulates rings, whose nodes join and leave while copies move." },
@@ -56,6 +61,9 @@ export const simulateCommand = createCommand({
   },
   conflicts: [
     ["seed", "seeds"],
+    ["seed", "minutes"],
+    ["rule", "minutes"],
+    ["rule", "jobs"],
     ["rule", "nodes"],
     ["rule", "ops"],
     ["rule", "ring"],
@@ -71,6 +79,7 @@ export const simulateCommand = createCommand({
   ],
   examples: [
     ["concord simulate --seeds=2000", "simulate 2,000 clusters"],
+    ["concord simulate --voters --minutes=30 --from=5000", "try new seeds for half an hour"],
     ["concord simulate --seed=42", "print the transcript of one run"],
     ["concord simulate --seeds=100 --nodes=5 --faults=split,restart-empty", "inject only some faults"],
     ["concord simulate --ring --seeds=500", "simulate 500 rings of 3 to 20 nodes"],
@@ -96,33 +105,69 @@ export const simulateCommand = createCommand({
           : faultsOf(values.faults, isRing ? RING_FAULT_NAMES : values.voters === true ? VOTER_FAULT_NAMES : FAULT_NAMES),
     };
     if (values.seed !== undefined) return replay(generatePlan(integer("seed", values.seed, 0, SEED_MAX), limits), stdout);
-    const count = integer("seeds", values.seeds ?? String(SEEDS), 1, 10_000_000);
-    const startedMs = performance.now();
-    const onSeed = values.quiet === true ? () => undefined : showProgress(count, stderr);
-    const campaign = await runSeeds({ from: integer("from", values.from, 0, SEED_MAX), count, limits, onSeed });
-    const perSecond = campaign.seeds / ((performance.now() - startedMs) / 1000);
-    if (campaign.failed !== undefined) return showFailure(campaign.failed.plan, campaign.failed.outcome, values.shrink, stdout);
+    const minutes = values.minutes === undefined ? Infinity : integer("minutes", values.minutes, 1, 100_000);
+    const count = integer("seeds", values.seeds ?? String(minutes === Infinity ? SEEDS : SEEDS_MAX), 1, SEEDS_MAX);
+    const jobs = values.jobs === undefined ? availableParallelism() : integer("jobs", values.jobs, 1, 1_024);
+    const goal = minutes === Infinity ? `${count} seeds` : `${minutes} min`;
+    const onSeed = values.quiet === true ? () => undefined : showProgress(goal, stderr);
+    const from = integer("from", values.from, 0, SEED_MAX);
+    const { campaign, perSecond, isInterrupted } = await runJobs({ from, count, limits, onSeed }, jobs, minutes);
+    if (campaign.failed.length > 0) return showFailures(campaign, limits, values.shrink && !isInterrupted, stdout);
+    if (isInterrupted) throw new Failure(EXIT.interrupted, `stopped; ${campaign.seeds} seeds have passed`);
     const free = limits.nodes === undefined && limits.operations === undefined && limits.faults === undefined;
     const mode = modeOf(limits);
-    return showSuccess(campaign, perSecond, { mode, mustCover: free && count >= COVERAGE_FROM_SEEDS[mode], quiet: values.quiet }, stdout);
+    return showSuccess(
+      campaign,
+      perSecond,
+      { mode, mustCover: free && campaign.seeds >= COVERAGE_FROM_SEEDS[mode], quiet: values.quiet },
+      stdout,
+    );
   },
 });
 
 const SEED_MAX = Number.MAX_SAFE_INTEGER;
 
-function showProgress(count: number, stderr: Output): (done: number) => void {
-  let shownMs = performance.now();
-  return (done) => {
+const SEEDS_MAX = 10_000_000;
+
+async function runJobs(options: CampaignOptions, jobCount: number, minutes: number) {
+  const startedMs = performance.now();
+  const jobs = Array.from({ length: jobCount }, () => new Job());
+  const stop = listenForStop(() => undefined);
+  let isInterrupted = false;
+  void stop.requested.then(() => (isInterrupted = true));
+  const isOver = (): boolean => isInterrupted || performance.now() - startedMs >= minutes * 60_000;
+  try {
+    const campaign = await runSeeds({ ...options, players: jobs.map(({ play }) => play), isOver });
+    return { campaign, isInterrupted, perSecond: campaign.seeds / ((performance.now() - startedMs) / 1000) };
+  } finally {
+    stop.dispose();
+    for (const job of jobs) job.stop();
+  }
+}
+
+function showProgress(goal: string, stderr: Output): NonNullable<CampaignOptions["onSeed"]> {
+  const startedMs = performance.now();
+  let shownMs = startedMs;
+  return ({ seeds, failed }, failure) => {
+    if (failure !== undefined) stderr.write(`seed ${failure.seed} has failed: ${failure.check}\n`);
     if (performance.now() < shownMs + PROGRESS_EVERY_MS) return;
     shownMs = performance.now();
-    stderr.write(`${done} of ${count} seeds have passed\n`);
+    stderr.write(`${seeds} seeds in ${((shownMs - startedMs) / 60_000).toFixed(1)} min (of ${goal}), ${failed.length} failed\n`);
   };
 }
 
-function modeOf({ ring, primary }: Plan | PlanLimits): Mode {
+function modeOf({ ring, primary }: PlanLimits): Mode {
   if (ring !== undefined && ring !== false) return "ring";
-  if (primary === "voters" || (typeof primary === "object" && primary.voters !== undefined)) return "voters";
-  return primary !== undefined && primary !== false ? "primary" : "full-copy";
+  if (primary === "voters") return "voters";
+  return primary === true ? "primary" : "full-copy";
+}
+
+function replayCommand(seed: number, limits: PlanLimits): string {
+  const { ring, nodes, operations, faults } = limits;
+  const mode = ring === "zones" ? "zones" : modeOf(limits);
+  const given = Object.entries({ nodes, ops: operations, faults: faults && (faults.join() || "none"), seed });
+  const flags = given.filter(([, value]) => value !== undefined).map(([name, value]) => `--${name}=${value}`);
+  return ["concord simulate", ...(mode === "full-copy" ? [] : [`--${mode}`]), ...flags].join(" ");
 }
 
 async function replay(plan: Plan, stdout: Output): Promise<number> {
@@ -136,8 +181,15 @@ async function replay(plan: Plan, stdout: Output): Promise<number> {
   return same && outcome.failure === undefined ? EXIT.done : EXIT.checkFailed;
 }
 
-async function showFailure(plan: Plan, outcome: Outcome, shrinks: boolean, stdout: Output): Promise<number> {
-  const { check, detail } = outcome.failure!;
+async function showFailures({ seeds, failed }: Campaign, limits: PlanLimits, shrinks: boolean, stdout: Output): Promise<number> {
+  const first = failed.find(({ check }) => check !== CRASHED);
+  if (first !== undefined) await showTranscript(generatePlan(first.seed, limits), first, shrinks, stdout);
+  stdout.write(`\n${failed.length} of ${seeds} seeds failed:\n`);
+  for (const { seed, check, detail } of failed) stdout.write(`${check}: ${detail.split("\n", 1)[0]}\n  ${replayCommand(seed, limits)}\n`);
+  return EXIT.checkFailed;
+}
+
+async function showTranscript(plan: Plan, { check, detail }: FailedSeed, shrinks: boolean, stdout: Output): Promise<void> {
   stdout.write(`seed ${plan.seed} violates a guarantee\n  ${check}: ${detail}\n`);
   const smallest = shrinks ? await shrinkFailure(plan, check, SHRINK_RUNS_MAX) : plan;
   const { failure, transcript } = await simulate(smallest, { transcript: true });
@@ -146,9 +198,6 @@ async function showFailure(plan: Plan, outcome: Outcome, shrinks: boolean, stdou
   if (shrinks) stdout.write(`shrunk from ${from} to ${to}\n`);
   stdout.write(`${["", ...linesOf(smallest), "", ...transcript, ""].join("\n")}\n`);
   stdout.write(`seed ${plan.seed} violates a guarantee: ${failure?.check}: ${failure?.detail}\n`);
-  const mode = plan.ring?.zonesAfterMs === undefined ? modeOf(plan) : "zones";
-  stdout.write(`full transcript: ${mode === "full-copy" ? "" : `--${mode} `}--seed ${plan.seed}\n`);
-  return EXIT.checkFailed;
 }
 
 interface Showing {
@@ -168,7 +217,7 @@ function showSuccess(
   const slowest = Math.max(0, ...rounds.keys());
   if (!quiet) stdout.write(`${coverage.lines(mode).join("\n")}\n`);
   if (missing.length > 0) stdout.write(`never happened in ${seeds} seeds: ${missing.join(", ")}\n`);
-  const speed = `${perSecond.toFixed(0)} seeds/s`;
+  const speed = `${perSecond.toFixed(1)} seeds/s`;
   const equal = `all ${isRing ? "copies" : "nodes"} equal within ${slowest} rounds of pings (${isRing ? RING_ROUNDS_MAX : ROUNDS_MAX} are allowed)`;
   const verdict = missing.length === 0 ? "no guarantee violated" : `${missing.length} required cases were not covered`;
   stdout.write(`${seeds} seeds, ${speed}, ${equal}: ${verdict}\n`);

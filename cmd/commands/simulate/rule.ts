@@ -2,11 +2,11 @@
 import { existsSync, realpathSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import { judge, type Verdict } from "../../lib/sim/rule/judge.ts";
-import { ruleIn, type Held, type MergeRule } from "../../lib/sim/rule/rule.ts";
-import { formatStory } from "../../lib/sim/rule/story.ts";
-import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
-import { printable, type Output } from "../cli/terminal.ts";
+import { judge, type Verdict } from "../../../lib/sim/rule/judge.ts";
+import { ruleIn, type Held, type MergeRule } from "../../../lib/sim/rule/rule.ts";
+import { formatStory } from "../../../lib/sim/rule/story.ts";
+import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
+import { printable, type Output } from "../../cli/terminal.ts";
 
 /** A faulty rule usually fails within a few schedules. A correct rule passes all of them in about a second. */
 export const SCHEDULES = 500;
