@@ -54,7 +54,7 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
   return {
     folder,
     firstPort,
-    run: (command) => runCommand(`[ -f .variables ] && . ./.variables\nset -a\n${adapt(command)}\nexport -p > .variables`, folder, env),
+    run: (command) => runCommand(`[ -f .variables ] && . ./.variables\n${adapt(command)}\n${SAVE_VARIABLES}`, folder, env),
     open(command) {
       // `npm start` derives the ports of its nodes from this variable.
       const own = command.startsWith("npm start") ? { ...env, CONCORD_PORT: String(firstPort) } : env;
@@ -98,6 +98,9 @@ function environment(folder: string, firstPort: number): NodeJS.ProcessEnv {
     CONCORD_NODE: `http://127.0.0.1:${firstPort}`,
   };
 }
+
+/** Each command gets a new shell. The pages' own variables have lower-case names, and stay unexported as in a reader's shell. */
+const SAVE_VARIABLES = "{ export -p; set | grep '^[a-z]*='; } > .variables";
 
 function spawnShell(command: string, folder: string, env: NodeJS.ProcessEnv): ChildProcess {
   return spawn("sh", ["-c", command], { cwd: folder, env, detached: true, stdio: ["ignore", "pipe", "pipe"] });

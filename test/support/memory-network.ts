@@ -21,7 +21,8 @@ export interface MemoryNetwork {
   readonly traffic: { frames: number; bytes: number };
 }
 
-export function createMemoryNetwork(): MemoryNetwork {
+/** `resolve` finds the node that a request to an address reaches. */
+export function createMemoryNetwork(resolve = (address: string) => address): MemoryNetwork {
   const receivers = new Map<string, Receiver>();
   const traffic = { frames: 0, bytes: 0 };
 
@@ -37,7 +38,7 @@ export function createMemoryNetwork(): MemoryNetwork {
   const send = (from: string, to: string, message: Message): void => {
     const copy = copyThroughCodec(message);
     queueMicrotask(() => {
-      const receiver = receivers.get(to);
+      const receiver = receivers.get(resolve(to));
       if (receiver === undefined) return receivers.get(from)?.unreachable(to, "nobody listens there");
       receiver.receive(from, copy, (reply) => {
         if (reply === undefined) return;

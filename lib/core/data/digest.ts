@@ -7,8 +7,8 @@
  * A store has two digests. `root` sums the contents, so it is equal on nodes with the same data, whatever its history. `dotRoot` sums the
  * dots (dot.ts), so it is equal on nodes that hold exactly the same writes.
  *
- * All hashes are keyed with the cluster key, so an attacker without the key cannot construct a collision. Contents use SHA-256, truncated
- * to 128 bits. Dots use Chaskey-12, which is ten times faster.
+ * All hashes take a digest key. Every node uses the same public one, whatever its cluster key, so they detect accidents and not attacks.
+ * Contents use SHA-256, truncated to 128 bits. Dots use Chaskey-12, which is ten times faster.
  *
  * This is the only file that imports object-hash, which computes the hash shown to users.
  */
@@ -208,7 +208,7 @@ function charsOfLanes(lanes: Uint32Array): Hash128 {
 const laneWords = new Uint32Array(4);
 const laneBytes = Buffer.from(laneWords.buffer);
 
-/** The first eight bytes of a keyed hash. Used to compare contexts and cluster keys, and for version tags. */
+/** The first eight bytes of a keyed hash. Used to compare contexts and digest keys, and for version tags. */
 export function shortHash(digestKey: DigestKey, bytes: Uint8Array): string {
   const size = 17 + bytes.length;
   const buffer = size <= scratch.length ? scratch : Buffer.allocUnsafe(size);

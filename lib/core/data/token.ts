@@ -1,8 +1,8 @@
 /**
  * A token records which writes of a key a client has seen. A write with the token replaces exactly those, and none that arrived later.
  *
- * Clients treat it as opaque. It is sealed with a MAC that also covers the key, because a forged token or one for another key could delete
- * the wrong values. Without a cluster key the seal protects only against mistakes.
+ * Clients treat it as opaque. It is sealed with a MAC that also covers the key, because a garbled token or one for another key could delete
+ * the wrong values. The digest key is public, so the seal protects only against mistakes.
  */
 import { putChars } from "./bytes.ts";
 import { Chaskey } from "./chaskey.ts";

@@ -233,7 +233,7 @@ function recount(options: StoreOptions, at: StorageKey, siblings: Siblings, sums
   return rows;
 }
 
-/** The siblings that match their hash; the others are fetched from peers later. After a change of cluster key, all are rehashed. */
+/** The siblings that match their hash; the others are fetched from peers later. After a change of the digest key, all are rehashed. */
 function intactSiblings(options: StoreOptions, at: StorageKey, siblings: Siblings, sameKey: boolean): Siblings {
   const key = at.slice(ENTRY.length);
   const hashed = siblings.map((sibling): Sibling => ({

@@ -23,7 +23,11 @@ export function reportPrimary(primary: Pick<Primary, "status" | "whyCutOff">): N
     families: [
       gauge("concord_primary", "1 if this node is the primary, otherwise 0.", ({ role }) => role === "primary"),
       gauge("concord_primary_second_copy", "1 if a follower holds every acknowledged write.", ({ hasSecondCopy }) => hasSecondCopy),
-      gauge("concord_primary_term", "The highest term that this node has seen. Each change of the primary raises it.", ({ term }) => term),
+      gauge(
+        "concord_primary_term",
+        "The highest term that this node has seen. Two successive primaries can share a term.",
+        ({ term }) => term,
+      ),
       gauge(
         "concord_primary_split_timestamp_seconds",
         "The end of the last period with two primaries, in Unix seconds; 0 if this node knows of none.",

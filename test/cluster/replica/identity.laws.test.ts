@@ -2,52 +2,12 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
-import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
 import { attentionOfMembers } from "../../../lib/server/observability/attention.ts";
-import { createClock } from "../../support/deterministic.ts";
-import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
+import { type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
-import { createMemoryNetwork } from "../../support/memory-network.ts";
+import { DrivenSite } from "../../support/driven-site.ts";
 
 type Folder = Pick<DrivenNodeOptions, "id" | "remembered" | "storage">;
-
-class Site {
-  readonly nodes = new Map<string, DrivenNode>();
-  readonly #network = createMemoryNetwork();
-  readonly #clock = createClock();
-  #starts = 0;
-
-  async start(address: string, options: DrivenNodeOptions = {}): Promise<DrivenNode> {
-    const shared = this.#network;
-    const network = { ...shared, transport: () => shared.transport(address), attach: () => undefined };
-    // A test node's name seeds its random numbers, and each start needs its own.
-    const node = await createDrivenNode(`${address}.${++this.#starts}`, { ...options, address, network, clock: this.#clock });
-    shared.attach(address, node.node);
-    this.nodes.set(address, node);
-    return node;
-  }
-
-  folderOf(address: string): Folder & { readonly remembered: Remembered } {
-    const { node, storage } = this.nodes.get(address)!;
-    return { id: node.replica.self.id, remembered: node.replica.members.remembered, storage };
-  }
-
-  async stop(address: string): Promise<Folder> {
-    const folder = this.folderOf(address);
-    await this.nodes.get(address)!.node.stop();
-    this.nodes.delete(address);
-    this.#network.detach(address);
-    return folder;
-  }
-
-  async run(seconds: number): Promise<void> {
-    for (let second = 0; second < seconds; second++) {
-      this.#clock.advance(1_000);
-      for (const { node } of this.nodes.values()) node.tick();
-      await flushMicrotasks();
-    }
-  }
-}
 
 const write = ({ kv }: DrivenNode, key: string) => kv.write([{ key, value: Buffer.from("1") }]);
 const keysOf = ({ kv }: DrivenNode) => kv.list({ limit: 100 }).entries.map(({ key }) => key);
@@ -56,10 +16,10 @@ const attentionOf = ({ node }: DrivenNode) => attentionOfMembers(node.replica.me
 const X = ["x1", "x2", "x3"];
 
 /** Cluster X has three nodes that list each other. Cluster Y is the node y1 and any node that joins it. */
-async function twoClusters(): Promise<Site> {
-  const site = new Site();
-  for (const address of X) await site.start(address, { peers: X });
-  await site.start("y1");
+async function twoClusters(): Promise<DrivenSite> {
+  const site = new DrivenSite();
+  for (const address of X) await site.startAnew(address, { peers: X });
+  await site.startAnew("y1");
   await site.run(5);
   await write(site.nodes.get("x1")!, "x");
   await write(site.nodes.get("y1")!, "y");
@@ -68,24 +28,24 @@ async function twoClusters(): Promise<Site> {
 }
 
 /** Each mistake happens at the address of a member of X, which it replaces. */
-const MISTAKES: Readonly<Record<string, (site: Site, address: string, folder: Folder) => Promise<unknown>>> = {
-  "a restart with a node of Y among the peers": (site, address, folder) => site.start(address, { ...folder, peers: [...X, "y1"] }),
+const MISTAKES: Readonly<Record<string, (site: DrivenSite, address: string, folder: Folder) => Promise<unknown>>> = {
+  "a restart with a node of Y among the peers": (site, address, folder) => site.startAnew(address, { ...folder, peers: [...X, "y1"] }),
   "an empty node that joins Y, which is down for a while": async (site, address) => {
     const target = await site.stop("y1");
-    await site.start(address, { peers: ["y1"], joins: true });
+    await site.startAnew(address, { peers: ["y1"], joins: true });
     await site.run(12);
     await write(site.nodes.get("x1")!, `x-${address}`);
-    await site.start("y1", target);
+    await site.startAnew("y1", target);
   },
   "a standalone store": async (site, address) => {
-    await write(await site.start("elsewhere"), `store-${address}`);
+    await write(await site.startAnew("elsewhere"), `store-${address}`);
     await site.run(1);
-    await site.start(address, await site.stop("elsewhere"));
+    await site.startAnew(address, await site.stop("elsewhere"));
   },
   "the folder under a new name, without peers": async (site, address, folder) =>
-    write(await site.start(address, { ...folder, cluster: `trial-${address}` }), "trial"),
+    write(await site.startAnew(address, { ...folder, cluster: `trial-${address}` }), "trial"),
   "the folder under a new name, at another address": async (site, address, folder) =>
-    write(await site.start(`${address}-copy`, { ...folder, peers: X, cluster: `trial-${address}` }), "trial"),
+    write(await site.startAnew(`${address}-copy`, { ...folder, peers: X, cluster: `trial-${address}` }), "trial"),
 };
 
 test("no sequence of mistakes at two members' addresses mixes the data of the clusters", async (t) => {
@@ -135,14 +95,14 @@ test("a rejection is no longer reported once the wrong member is forgotten", asy
 });
 
 test("a node with --peers reports after 30 seconds that none has answered, once, and until one does", async (t) => {
-  const site = new Site();
-  const [first, standalone] = [await site.start("a", { peers: ["b"] }), await site.start("c")];
+  const site = new DrivenSite();
+  const [first, standalone] = [await site.startAnew("a", { peers: ["b"] }), await site.startAnew("c")];
   await site.run(25);
   t.deepEqual(attentionOf(first), []);
   await site.run(25);
   t.regex(attentionOf(first).join(), /has not reached any peer.* b \(nobody listens there\)/);
   t.is(first.events.filter(({ kind }) => kind === "alone").length, 1);
-  await site.start("b", { peers: ["a"] });
+  await site.startAnew("b", { peers: ["a"] });
   await site.run(2);
   t.deepEqual([attentionOf(first), attentionOf(standalone)], [[], []]);
 });

@@ -2,72 +2,25 @@
 import test from "ava";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { withoutExtras } from "../../../lib/core/wire/message.ts";
-import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
-import { createClock, type ManualClock } from "../../support/deterministic.ts";
-import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
-import { createMemoryNetwork, type MemoryNetwork } from "../../support/memory-network.ts";
-
-class Site {
-  readonly network: MemoryNetwork = createMemoryNetwork();
-  readonly clock: ManualClock = createClock();
-  readonly nodes = new Map<string, DrivenNode>();
-
-  async start(name: string, options: DrivenNodeOptions = {}): Promise<DrivenNode> {
-    const node = await createDrivenNode(name, { clock: this.clock, network: this.network, ...options });
-    this.nodes.set(name, node);
-    return node;
-  }
-
-  /** Ends the process. Its membership state stays in its folder. */
-  stop(name: string): Remembered {
-    const { remembered } = this.nodes.get(name)!.node.replica.members;
-    this.nodes.delete(name);
-    this.network.detach(name);
-    return remembered;
-  }
-
-  async run(seconds: number): Promise<void> {
-    for (let second = 0; second < seconds; second++) {
-      this.clock.advance(1_000);
-      for (const { node } of this.nodes.values()) node.tick();
-      await flushMicrotasks();
-    }
-  }
-
-  /** The names of the members that a node considers up. */
-  up(name: string): string[] {
-    const members = this.nodes.get(name)!.node.replica.membership.members();
-    return members
-      .filter(({ isUp }) => isUp)
-      .map((member) => member.name)
-      .sort();
-  }
-
-  all(name: string): string[] {
-    return this.nodes
-      .get(name)!
-      .node.replica.membership.members()
-      .map((member) => member.name)
-      .sort();
-  }
-}
+import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
+import { DrivenSite } from "../../support/driven-site.ts";
 
 const keysOf = ({ kv }: DrivenNode) => kv.list({ limit: 10 }).entries.map(({ key }) => key);
 const write = ({ kv }: DrivenNode, key: string) => kv.write([{ key, value: Buffer.from('"1"') }]);
 
 test("without a cluster id, an unconfigured member is saved as soon as it responds, before any tick", async (t) => {
-  const site = new Site();
+  const site = new DrivenSite();
   const a = await site.start("a");
   const b = await site.start("b", { peers: ["a"] });
   b.node.tick();
   await flushMicrotasks();
   t.deepEqual(site.up("a"), ["b"]);
   t.true(a.events.some(({ kind }) => kind === "members-changed"));
-  t.is(site.stop("a").members.filter(({ name }) => name === "b").length, 1);
+  t.is(site.kill("a").remembered.members.filter(({ name }) => name === "b").length, 1);
 });
 
 test("a node that knows one member knows all, and is known by all, within two pings", async (t) => {
-  const site = new Site();
+  const site = new DrivenSite();
   await site.start("a", { peers: [] });
   await site.start("b", { peers: ["a"] });
   await site.start("c", { peers: ["b"] });
@@ -86,13 +39,13 @@ test("a node that knows one member knows all, and is known by all, within two pi
 });
 
 test("a wrong peer address moves no data between clusters, but giving them the same name merges them", async (t) => {
-  const site = new Site();
+  const site = new DrivenSite();
   const [shop] = [await site.start("a-shop", { peers: ["b-shop"] }), await site.start("b-shop", { peers: ["a-shop"] })];
   await site.start("c-trial", { peers: ["d-trial"] });
   await write(await site.start("d-trial", { peers: ["c-trial"] }), "trial");
   await write(shop, "sold");
   await site.run(5);
-  const remembered = site.stop("c-trial");
+  const remembered = site.kill("c-trial").remembered;
   const trial = await site.start("c-trial", { peers: ["d-trial", "a-shop"], remembered });
   await site.run(60);
   t.deepEqual(keysOf(trial), ["trial"]);
@@ -102,7 +55,7 @@ test("a wrong peer address moves no data between clusters, but giving them the s
   t.is(reported.length, 1, "reported once");
   t.regex(JSON.stringify(reported[0]), /a-shop.*belongs to cluster [0-9a-f]{16} and this node to cluster [0-9a-f]{16}/);
   // Now the merge is intended.
-  const [left, right] = [site.stop("c-trial"), site.stop("a-shop")];
+  const [left, right] = [site.kill("c-trial").remembered, site.kill("a-shop").remembered];
   await site.start("c-trial", { peers: ["d-trial", "a-shop"], remembered: left, cluster: "all" });
   const one = await site.start("a-shop", { peers: ["b-shop"], remembered: right, cluster: "all" });
   await site.run(60);
@@ -111,11 +64,11 @@ test("a wrong peer address moves no data between clusters, but giving them the s
 });
 
 test("a forgotten member is removed on all nodes even if configured, and is accepted when it returns", async (t) => {
-  const site = new Site();
+  const site = new DrivenSite();
   const names = ["a", "b", "c"];
   for (const name of names) await site.start(name, { peers: names });
   await site.run(5);
-  const remembered = site.stop("c");
+  const remembered = site.kill("c").remembered;
   const { node } = site.nodes.get("a")!;
   await site.run(40);
   const gone = node.replica.membership.members().find(({ name }) => name === "c")!;
@@ -143,32 +96,32 @@ test("a forgotten member is removed on all nodes even if configured, and is acce
 });
 
 test("a node that leaves stops being a member immediately", async (t) => {
-  const site = new Site();
+  const site = new DrivenSite();
   for (const name of ["a", "b", "c"]) await site.start(name, { peers: ["a", "b", "c"] });
   await site.run(5);
   site.nodes.get("c")!.node.operate({ type: "leave" });
   await flushMicrotasks();
   await site.run(1);
   t.deepEqual([site.all("a"), site.all("b")], [["b"], ["a"]]);
-  site.stop("c");
+  site.kill("c");
   await site.run(30);
   t.deepEqual([site.all("a"), site.all("b")], [["b"], ["a"]]);
 });
 
 test("a joined member stays listed however long it is down, and others are eventually forgotten", async (t) => {
-  const site = new Site();
+  const site = new DrivenSite();
   await site.start("a", { peers: [] });
   await site.start("long", { peers: ["a"], joins: true });
   await site.start("brief", { peers: ["a"] });
   await site.run(12);
-  site.stop("long");
-  site.stop("brief");
+  site.kill("long");
+  site.kill("brief");
   await site.run(700);
   t.deepEqual(site.all("a"), ["long"]);
 });
 
 test("a node that is not known yet sends its list with each message, since any may arrive first", async (t) => {
-  const site = new Site();
+  const site = new DrivenSite();
   const a = (await site.start("a", { peers: [] })).node.replica;
   const b = (await site.start("b", { peers: ["a"], joins: true })).node.replica;
   const messageOf = (outputs: Output[], kind: string) =>
@@ -188,7 +141,7 @@ test("a node that is not known yet sends its list with each message, since any m
 });
 
 test("a node that gives up its own cluster id saves the new one before any tick", async (t) => {
-  const site = new Site();
+  const site = new DrivenSite();
   const a = await site.start("a", { cluster: "x" });
   await site.run(2);
   const own = a.node.replica.members.cluster.ids;
@@ -202,13 +155,13 @@ test("a node that gives up its own cluster id saves the new one before any tick"
 });
 
 test("a configured address is still pinged after gossip has said that its node was replaced", async (t) => {
-  const site = new Site();
+  const site = new DrivenSite();
   const names = ["a", "b", "c"];
   for (const name of names) await site.start(name, { peers: names });
   await site.run(5);
-  site.stop("c");
+  site.kill("c");
   await site.run(40);
-  const saved = site.stop("b");
+  const saved = site.kill("b").remembered;
   const members = saved.members.map((row) => (row.name === "c" ? { ...row, belongs: "replaced" as const } : row));
   await site.start("b", { peers: ["a"], remembered: { ...saved, members } });
   await site.run(12);

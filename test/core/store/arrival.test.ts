@@ -89,6 +89,9 @@ test("both paths produce identical outcomes, rows, notifications and recent remo
     fc.asyncProperty(fc.array(step, { maxLength: 25, size: "max" }), async (steps) => {
       const writers = [(await openTestStore("a")).store, (await openTestStore("b")).store];
       const [fast, general] = [await openTestStore("f"), await openTestStore("f")];
+      writers[0]!.put("past", json("0"), NOW);
+      const past = writers[0]!.remove("past", undefined, NOW)!.entry;
+      for (const { store } of [fast, general]) store.merge(past, NOTHING_SEEN, NOW);
       const calls = [fast, general].map(({ store }) => {
         const seen: unknown[] = [];
         store.listenToSiblings((...args) => seen.push([...args, store.keyCount]));
@@ -106,13 +109,15 @@ test("both paths produce identical outcomes, rows, notifications and recent remo
         const got = fast.store.merge(sent, context, NOW);
         // Naming each dot twice changes nothing, but rules out the fast path for a replacement. So does naming one that was replaced anyway.
         const gone = got instanceof Arrival && got.old !== undefined && context.has(got.old.dot) ? [got.old.dot] : sent.gone;
-        const expected = general.store.merge({ ...sent, gone: [...gone, ...gone] }, context, NOW);
+        // For a new key, naming writes that are long gone does.
+        const isNewKey = got instanceof Arrival && got.old === undefined;
+        const expected = general.store.merge({ ...sent, gone: isNewKey ? past.gone : [...gone, ...gone] }, context, NOW);
+        assert(!(expected instanceof Arrival));
         assert.deepEqual(
           [got.before, got.after, got.theirs, got.arrived],
           [expected.before, expected.after, expected.theirs, expected.arrived],
         );
         if (!(got instanceof Arrival) || got.old === undefined) continue;
-        assert(!(expected instanceof Arrival));
         assert.deepEqual(fast.store.recentRemovals.of(key).at(-1), general.store.recentRemovals.of(key).at(-1));
         replaced++;
       }

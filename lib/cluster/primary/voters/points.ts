@@ -1,5 +1,4 @@
 /** Raft's election restriction, with points in place of log positions: who can win, and how. */
-import { invariant } from "../../../core/history/invariant.ts";
 import { areRelated } from "../../../core/history/lineage.ts";
 import { compareClaims } from "../../../core/wire/heartbeat.ts";
 import { comparePoints, isUnder, type Office, type Point } from "../../../core/wire/point.ts";
@@ -46,9 +45,7 @@ export function hasWon(voters: Voters, own: OwnCopy, votes: readonly Reached[]):
 }
 
 function isAhead(theirs: Point | undefined, own: Point): boolean {
-  if (theirs === undefined) return false;
-  invariant(areRelated(theirs.history, own.history), "points that are compared are of one family of histories");
-  return comparePoints(theirs, own) > 0;
+  return theirs !== undefined && comparePoints(theirs, own) > 0;
 }
 
 /** Whether the copy holds all that was acknowledged under the claim: it has a point of a later primary, or was that primary. */

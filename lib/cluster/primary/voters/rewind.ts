@@ -17,7 +17,6 @@ import { dotAtEnd, indexAt, type EntryKey } from "../../../core/data/layout.ts";
 import { nameOfEntry } from "../../../core/data/reserved-keys.ts";
 import type { VoterEvent } from "../../../core/interface/voters.ts";
 import type { MergeOutcome } from "../../../core/store/change.ts";
-import { invariant } from "../../../core/history/invariant.ts";
 import type { Store } from "../../../core/store/store.ts";
 import { PeerFault } from "../../../core/wire/fault.ts";
 import type { RepairAnswer, WireEntry } from "../../../core/wire/message.ts";
@@ -82,11 +81,10 @@ export class Rewind implements Mirror {
     const discarded = this.#before.minus(theirs);
     const replaced = onlyTheirs.minus(onlyTheirs.minus(this.#before));
     for (const [incarnation, counters] of this.#removedSince) for (const counter of counters) replaced.remove({ incarnation, counter });
-    return discarded.isEmpty && replaced.isEmpty ? undefined : this.#steps(discarded, replaced, theirs);
+    return discarded.isEmpty && replaced.isEmpty ? undefined : this.#steps(discarded, replaced);
   }
 
-  *#steps(discarded: Context, replaced: Context, theirs: Context): RewindSteps {
-    invariant(discarded.minus(theirs).dotCount() === discarded.dotCount(), "a rewind discards no write that the primary has");
+  *#steps(discarded: Context, replaced: Context): RewindSteps {
     for (const { dot, key } of this.#store.recentDeletions) if (discarded.has(dot)) this.#name(key);
     this.#store.forgetDots(replaced);
     for (const dots of this.#liveDotsIn(discarded)) {

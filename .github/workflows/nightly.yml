@@ -1,0 +1,71 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  full:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    # The tests install Debian's packages, and make network namespaces.
+    container:
+      image: node:20-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: npm run test:full
+
+  campaign:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        mode: ["", --ring, --zones, --primary, --voters]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      # Each night has its own million seeds.
+      - run: npm run sim -- ${{ matrix.mode }} --minutes=30 --from=${{ github.run_number }}000000
+
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: npm test
+
+  compose:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    defaults:
+      run:
+        working-directory: examples/containers
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: mkdir -m 0700 secrets
+      - run: node ../../cmd/concord keygen secrets/cluster.key
+      - run: node ../../cmd/concord keygen --tokens secrets/tokens
+      - run: cp secrets/tokens secrets/node-tokens
+      - run: sudo chown 1000 secrets/cluster.key secrets/node-tokens
+      - run: docker compose up --build --detach --wait
+      - run: node ../../cmd/concord put hello world --token-file=secrets/tokens
+      - run: docker compose up --detach --wait n4
+      - run: docker compose exec -T n4 concord get hello
+      - run: docker compose logs
+        if: failure()
