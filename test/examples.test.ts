@@ -9,6 +9,7 @@ import { parseHelp } from "./released/flags.ts";
 import { parseLesson } from "./examples/lesson.ts";
 import { checkFirstExample, checkSession } from "./examples/readme.ts";
 import { cloneFor, readText } from "./examples/test-lesson.ts";
+import { compared } from "./support/explained.ts";
 
 test("the README's first example prints what it shows", async (t) => checkFirstExample(t, await cloneFor(t, { compiles: false })));
 
@@ -17,7 +18,7 @@ test("the README's session prints what it shows", async (t) => checkSession(t, a
 test("each page with commands has a test file, which runs it", (t) => {
   const folders = readdirSync("examples").filter((name) => name !== "manual" && existsSync(`examples/${name}/README.md`));
   const names = folders.filter((name) => parseLesson(readText(`examples/${name}/README.md`)).length > 0);
-  t.true(names.length >= 15);
+  t.true(...compared(names.length, ">=", 15));
   const isRun = (name: string): boolean =>
     existsSync(`test/examples/${name}.test.ts`) &&
     [`testLesson("${name}"`, `testPage("examples/${name}/README.md"`].some((call) =>

@@ -7,6 +7,7 @@ import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
 import ts from "typescript";
+import { compared } from "./support/explained.ts";
 
 interface Manifest {
   readonly exports: Readonly<Record<string, { readonly require?: { readonly types: string; readonly default: string } }>>;
@@ -137,7 +138,7 @@ test("the installed dependencies fit the size limit", (t) => {
       .map((entry) => (entry.isDirectory() ? bytesIn(join(folder, entry.name)) : statSync(join(folder, entry.name)).size))
       .reduce((sum, bytes) => sum + bytes, 0);
   const megabytes = folders.reduce((sum, folder) => sum + bytesIn(folder), 0) / 1e6;
-  t.true(folders.length > 20);
+  t.true(...compared(folders.length, ">", 20));
   t.true(megabytes < LIBRARIES_MB_MAX, `${megabytes.toFixed(1)} MB, the largest being ${largest(folders, bytesIn)}`);
 });
 

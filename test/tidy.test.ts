@@ -6,6 +6,7 @@ import { longFunctionsIn } from "./tidy/function-size.ts";
 import { linksIn, pages, resolve } from "./tidy/pages.ts";
 import { importsOf } from "./tidy/source.ts";
 import { listFiles, readText } from "./tidy/tree.ts";
+import { compared } from "./support/explained.ts";
 
 /** The package exports, the web page and the command line. */
 const ENTRY_POINTS = /^(lib\/(index|client\/sdk\/connect|client\/adapters\/(keyv|unstorage)|web\/main)|cmd\/bin)\.tsx?$/;
@@ -73,7 +74,7 @@ test("the project: the top level has no unexpected entries", (t) => {
 });
 
 test("the project: lib has at most 12 folders, and a folder at most 24 files", (t) => {
-  t.true(readdirSync("lib", { withFileTypes: true }).filter((entry) => entry.isDirectory()).length <= 12);
+  t.true(...compared(readdirSync("lib", { withFileTypes: true }).filter((entry) => entry.isDirectory()).length, "<=", 12));
   const folders = ["cmd", "lib"].flatMap(listFiles).map((path) => dirname(path));
   const crowded = [...new Set(folders)].filter((folder) => folders.filter((other) => other === folder).length > 24);
   t.deepEqual(crowded, []);
@@ -90,7 +91,7 @@ test("the manual: the table of contents lists all its pages, and every other pag
 });
 
 test("the manual: the README has at most 1,000 words", (t) => {
-  t.true(readText("README.md").split(/\s+/).length <= 1_000);
+  t.true(...compared(readText("README.md").split(/\s+/).length, "<=", 1_000));
 });
 
 function targetsOf(page: string, text = readText(page)): string[] {

@@ -56,7 +56,7 @@ export async function runSeeds({ from, count, limits = {}, players = [playSeed],
       const { failure, rounds, covered } = await play(seed, limits);
       const failed = failure && { ...failure, seed };
       campaign.seeds++;
-      for (const [name, times] of covered) campaign.coverage.count(name, times);
+      campaign.coverage.add({ counts: covered });
       if (failed === undefined) campaign.rounds.set(rounds, (campaign.rounds.get(rounds) ?? 0) + 1);
       else campaign.failed.push(failed);
       onSeed?.(campaign, failed);

@@ -124,6 +124,10 @@ export class Coverage {
     return this.#counts.get(name) ?? 0;
   }
 
+  add({ counts }: Pick<Coverage, "counts">): void {
+    for (const [name, times] of counts) this.count(name, times);
+  }
+
   get counts(): [Covered, number][] {
     return [...this.#counts];
   }

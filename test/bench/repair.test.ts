@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import test from "ava";
 import { differenceOf, runCell, SYSTEMS, type CellResult } from "./repair/cell.ts";
 import { createWorkload, SHAPES } from "./repair/workload.ts";
+import { compared } from "../support/explained.ts";
 
 const SMALL = { keys: 200, changes: 10, seed: 1 };
 
@@ -17,7 +18,8 @@ for (const system of installed) {
     t.is(result.wrong, undefined);
     const { payloadBytes } = createWorkload({ ...SMALL, shape: "deleted" });
     t.true(result.bytes > payloadBytes, `${result.bytes} bytes for ${payloadBytes}`);
-    t.true(result.messages > 1 && result.tookMs > 0);
+    t.true(...compared(result.messages, ">", 1));
+    t.true(...compared(result.tookMs, ">", 0));
   });
 }
 

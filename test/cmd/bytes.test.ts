@@ -12,6 +12,7 @@ import { send } from "../support/http.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { createClient } from "../support/patience.ts";
 import { runWithStreams, type RunOptions, type Written } from "./terminal.ts";
+import { compared } from "../support/explained.ts";
 
 const JSON_TYPE = "application/json";
 const PNG = Buffer.from("89504e470d0a1a0a0000000d49484452", "hex");
@@ -160,7 +161,8 @@ test("get prints a string as a line, and adds a newline after JSON in a pipe but
   for (const areFiles of [false, true]) t.is((await run(["get", "s"], { areFiles })).stdout, "world\n");
   t.is((await run(["put", "s", "abc", "--ttl=100"])).stdout, "OK\n");
   const { ttl } = JSON.parse((await run(["ls", "--values", "--json"])).stdout.split("\n")[1]!) as { readonly ttl: number };
-  t.true(ttl > 10 && ttl <= 100);
+  t.true(...compared(ttl, ">", 10));
+  t.true(...compared(ttl, "<=", 100));
   t.regex((await run(["put", "s", "abc", "--ttl=soon"])).failure, /^--ttl must be a positive number of seconds.*not "soon"$/);
 });
 

@@ -21,6 +21,7 @@ import { damage } from "../support/stores.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { runWithStreams, type RunOptions, type Written } from "./terminal.ts";
+import { compared } from "../support/explained.ts";
 
 type Run = (argv: readonly string[], options?: RunOptions) => Promise<Written>;
 
@@ -236,7 +237,7 @@ test("--from copies strings, hashes, sets and expiry times over the Redis protoc
   t.is(await other.node.command("HGET h name"), '"Ann Lee"');
   t.is(await other.node.command("SISMEMBER tags b"), "(integer) 1");
   t.is(await other.node.command("GET s"), '"text"');
-  t.true(other.node.kv.get("gone")!.expiresInMs! > 1_000);
+  t.true(...compared(other.node.kv.get("gone")!.expiresInMs!, ">", 1_000));
   t.is((await other.run(["import", `--from=${from}`])).bytes.toString(), "0 new, 0 changed, 5 equal\n");
 });
 

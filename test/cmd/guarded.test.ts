@@ -12,6 +12,7 @@ import { send } from "../support/http.ts";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, secretFile, secretFolder, TOKEN_LINES } from "../support/secrets.ts";
 import { runWithStreams, runCommand } from "./terminal.ts";
+import { compared } from "../support/explained.ts";
 
 test("keygen and certs create the files that a node and its clients need", async (t) => {
   const folder = await secretFolder(t);
@@ -136,10 +137,12 @@ test("certs: supports names and addresses, reuses the CA, and rejects invalid ho
   ] as const) {
     const cert = read(name);
     t.is(cert.subjectAltName, `${alternatives}, DNS:localhost, IP Address:127.0.0.1, IP Address:0:0:0:0:0:0:0:1`);
-    t.true(cert.checkIssued(ca) && cert.verify(ca.publicKey) && !cert.ca);
+    t.true(cert.checkIssued(ca));
+    t.true(cert.verify(ca.publicKey));
+    t.true(!cert.ca);
     t.true(cert.checkPrivateKey(createPrivateKey(readFileSync(`${out}/${name}.key`))));
     t.true(Date.parse(cert.validFrom) < Date.now() - 3_600_000, "valid even on a node whose clock is an hour behind");
-    t.true(Math.abs(Date.parse(cert.validTo) - Date.now() - 30 * 86_400_000) < 600_000);
+    t.true(...compared(Math.abs(Date.parse(cert.validTo) - Date.now() - 30 * 86_400_000), "<", 600_000));
   }
   const again = await runCommand(certs, [`--out=${out}`, "--hosts=n1.example.org"]);
   t.regex(again.stdout, /ca\.crt .*\(unchanged\)$/m);

@@ -3,6 +3,7 @@ import test from "ava";
 import { increment } from "../../cmd/commands/increment.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { runCommand } from "./terminal.ts";
+import { compared } from "../support/explained.ts";
 
 test("increment adds, keeps the expiry, and rejects amounts that are not whole numbers", async (t) => {
   const { url, kv } = await startTestNode(t);
@@ -10,7 +11,7 @@ test("increment adds, keeps the expiry, and rejects amounts that are not whole n
   t.deepEqual(await run("a/b", "--ttl=60"), { exitCode: 0, stdout: "1\n", failure: "" });
   t.is((await run("a/b", "41")).stdout, "42\n");
   t.is((await run("a/b", "-2")).stdout, "40\n");
-  t.true(kv.get("a/b")!.expiresInMs! <= 60_000);
+  t.true(...compared(kv.get("a/b")!.expiresInMs!, "<=", 60_000));
   const { etag } = JSON.parse((await run("a/b", "--json")).stdout) as { readonly etag: string };
   t.is((await run("a/b", `--if-match=${etag.replaceAll('"', "")}`)).stdout, "42\n");
   const late = await run("a/b", `--if-match=${etag}`);

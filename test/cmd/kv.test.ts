@@ -8,6 +8,7 @@ import { serve } from "../../cmd/commands/serve.ts";
 import { status } from "../../cmd/commands/status.ts";
 import { startTimedNode } from "../support/nodes.ts";
 import { runCommand, type Run, type RunOptions } from "./terminal.ts";
+import { someOf } from "../support/explained.ts";
 
 const commands = { put, get, del, ls, status, why, export: exportCommand };
 
@@ -184,7 +185,7 @@ test("help includes examples and mentions environment variables", async (t) => {
     t.regex(stdout, new RegExp(`^USAGE concord ${name} `, "m"));
     t.regex(stdout, /\nEXAMPLES\n\n {2}# .+\n {2}concord /);
     t.regex(stdout, /CONCORD_/);
-    t.false(stdout.split("\n").some((line) => line.length > 100));
+    t.false(...someOf(stdout.split("\n"), (line) => line.length > 100));
   }
 });
 

@@ -6,6 +6,7 @@ import test from "ava";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { startTimedNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { including } from "../support/explained.ts";
 
 const concord = [process.execPath, ...MAIN].join(" ");
 
@@ -31,7 +32,7 @@ test("--version, --help: on standard output, plain, exit code 0", async (t) => {
   t.is(help.stderr, "");
   for (const command of ["serve", "up", "put", "get", "del", "ls", "status", "repair", "keygen", "certs", "scrub", "simulate"])
     t.regex(help.stdout, new RegExp(`^ {2}${command} +\\w`, "m"));
-  t.false(help.stdout.includes("\u001b"));
+  t.false(...including(help.stdout, "\u001b"));
   t.deepEqual(await shell(`${concord} help serve`), await shell(`${concord} serve --help`));
 });
 

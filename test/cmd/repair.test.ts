@@ -8,6 +8,7 @@ import { startTimedNode, until } from "../support/nodes.ts";
 import { createClient } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
 import { runCommand, type Run } from "./terminal.ts";
+import { including } from "../support/explained.ts";
 
 interface Pair {
   readonly a: RunningNode;
@@ -53,7 +54,7 @@ test("a dry run previews both sides and changes nothing; a real run prints a rec
     new RegExp(`^${a.url} would receive 7 values and remove 3\n.*\n.*\n${b.address} would receive 3 values and remove 0\n`),
   );
   t.regex(dry.stdout, /\(2 requests, \d+ bytes; nothing was changed\)\n$/);
-  t.true(dry.stdout.includes('  receive: "new-at-a0", "new-at-a1", "new-at-a2"\n'));
+  t.true(...including(dry.stdout, '  receive: "new-at-a0", "new-at-a1", "new-at-a2"\n'));
   const { sides } = JSON.parse((await run("--peer=b", "--dry-run", "--json")).stdout) as Comparison;
   t.deepEqual(sides, { here: { receives: 7, removes: 3 }, peer: { receives: 3, removes: 0 } });
   t.deepEqual([a.kv.hash(), b.kv.hash()], before);

@@ -33,7 +33,10 @@ test("valid values are parsed and normalised", (t) => {
   t.is(readHost("host", "127.0.0.1", false), "127.0.0.1");
   t.is(readHost("host", "[::1]", false), "::1");
   t.is(readHost("host", "0.0.0.0", true), "0.0.0.0");
-  t.true(isWildcard("0.0.0.0") && isWildcard("::") && isWildcard("0:0:0:0:0:0:0:0") && !isWildcard("::1"));
+  t.true(isWildcard("0.0.0.0"));
+  t.true(isWildcard("::"));
+  t.true(isWildcard("0:0:0:0:0:0:0:0"));
+  t.true(!isWildcard("::1"));
 });
 
 const rejected: readonly (readonly [what: string, read: () => unknown, message: RegExp])[] = [

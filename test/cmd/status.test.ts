@@ -3,6 +3,7 @@ import { scrubNode } from "../../cmd/commands/scrub.ts";
 import { bytesText, durationText, renderStatus } from "../../cmd/commands/status.ts";
 import { printable, table, wrap } from "../../cmd/cli/terminal.ts";
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
+import { including } from "../support/explained.ts";
 
 const plain = { write: () => true };
 const coloured = { isTTY: true, hasColors: () => true, write: () => true };
@@ -93,7 +94,7 @@ test("status: colours on a terminal, with problems in red", (t) => {
     0,
     coloured,
   );
-  t.true(text.includes("\u001b[31mnot accepting writes: the disk is full\u001b[39m"));
+  t.true(...including(text, "\u001b[31mnot accepting writes: the disk is full\u001b[39m"));
   t.regex(text, /last repair {2}in progress with http:\/\/localhost:8002\n/);
   t.regex(text, /\u001b\[31m- .*down.*\u001b\[39m/);
 });
@@ -120,7 +121,7 @@ test("status: the primary, its second copy, nodes that differ, and past splits",
     ],
   );
   const alone = renderStatus({ ...report, primary: { ...primary, hasSecondCopy: false } }, 0, coloured);
-  t.true(alone.includes("\u001b[31mThe primary is node2, and it has no second copy."));
+  t.true(...including(alone, "\u001b[31mThe primary is node2, and it has no second copy."));
 });
 
 test("status: disk usage and repair progress", (t) => {

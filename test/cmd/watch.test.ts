@@ -5,6 +5,7 @@ import { textLine, watch } from "../../cmd/commands/watch.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { startTimedNode, until } from "../support/nodes.ts";
 import { runCommand } from "./terminal.ts";
+import { including } from "../support/explained.ts";
 
 const log = { silent: true };
 
@@ -41,12 +42,12 @@ test("watch prints one line per event, reconnects, and prints reset after a rest
     objects.find(({ key }) => key === "k\u001b"),
     { kind: "put", value: { a: 1 } },
   );
-  t.true(lines.includes("1.0"));
+  t.true(...including(lines, "1.0"));
 
   await first.stop();
   const second = await startTimedNode(t, { port: first.port, log });
   await until("it is back", () => text.includes("reset"));
-  t.true(errors.includes("connection lost"));
+  t.true(...including(errors, "connection lost"));
   await second.kv.write([{ key: "k9", value: Buffer.from("9") }]);
   await until("the watch continues", () => text.includes("k9\t9"));
 });

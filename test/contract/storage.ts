@@ -6,6 +6,7 @@ import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { STORAGE_KEY_BYTES_MAX } from "../../lib/storage/lmdb/record.ts";
 import { bytes, codeOf, put, rejection, remove, rowsOf, text, type StorageEngine } from "./storage-engine.ts";
 import { testModel } from "./storage-model.ts";
+import { compared } from "../support/explained.ts";
 
 export function testStorage(engine: StorageEngine): void {
   testBatches(engine);
@@ -18,7 +19,7 @@ export function testStorage(engine: StorageEngine): void {
   declare(`${engine.name}: a full disk rejects the whole batch and all later ones, but reads still work`, async (t) => {
     const { report, code } = await engine.fillDisk(t);
     t.like(report, { code, codeAfter: code, lost: 0, stray: 0 });
-    t.true(report.acknowledged > 0);
+    t.true(...compared(report.acknowledged, ">", 0));
   });
 }
 

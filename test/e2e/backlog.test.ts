@@ -9,6 +9,7 @@ import { freePorts } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
+import { compared } from "../support/explained.ts";
 
 const DISK_BYTES = 16 * 1024 * 1024;
 const PAYLOAD = "x".repeat(10_000);
@@ -86,7 +87,7 @@ testWithSmallDisk("jobs move after another program has filled the disk, until th
   await untilRefused(t, () => redis.rpush("waiting", PAYLOAD));
   t.is(await redis.lmove("waiting", "active", "LEFT", "RIGHT"), "0");
   const finish = "redis.call('RPUSH', KEYS[2], ARGV[1]) return redis.call('LPOP', KEYS[1])";
-  t.true((await untilRefused(t, () => redis.eval(finish, 2, "waiting", "results", PAYLOAD))) > 0);
+  t.true(...compared(await untilRefused(t, () => redis.eval(finish, 2, "waiting", "results", PAYLOAD)), ">", 0));
   t.deepEqual([await redis.xtrim("probe", "MAXLEN", 0), await redis.del("results")], [2, 1]);
   t.truthy(await redis.lmove("waiting", "active", "LEFT", "RIGHT"));
   t.is((await nodes[0]!.end("SIGTERM")).code, 0);

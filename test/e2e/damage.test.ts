@@ -8,6 +8,7 @@ import { MAIN, ROOT } from "../support/launch.ts";
 import { createProcessCluster, type ProcessCluster } from "../support/process-clusters.ts";
 import { plainEnvironment, type NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
+import { compared } from "../support/explained.ts";
 
 const KEYS = 60;
 /** The peer timeout. It is longer than clients wait for the first contact with the peers, so only that wait applies. */
@@ -78,7 +79,7 @@ test("corrupt values are detected, never served, and restored from the peer", as
   const report = JSON.parse(stdout) as { waiting: number; last: { damaged: number; records: number } };
   t.like(report, { waiting: 0 });
   t.is(report.last.damaged, 0);
-  t.true(report.last.records > 2 * KEYS);
+  t.true(...compared(report.last.records, ">", 2 * KEYS));
 });
 
 test("the scheduled scrub finds and restores values that are corrupted while the node runs, without any read", async (t) => {

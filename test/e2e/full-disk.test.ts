@@ -21,6 +21,7 @@ import { NodeProcess } from "../support/processes.ts";
 import { isRingSettled, ringReport } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
+import { compared } from "../support/explained.ts";
 
 const MIB = 1024 * 1024;
 const SMALL_BYTES = 60_000;
@@ -127,13 +128,13 @@ testWithSmallDisk(
     const node = await new NodeProcess(t, await freePort(), { folder: join(folder, "data"), program }).start({ wrap });
     const put = async (key: string, bytes: number): Promise<number> =>
       (await fetch(`${node.url}/v1/kv/${key}`, { method: "PUT", body: Buffer.alloc(bytes, key) })).status;
-    t.true((await put("small", 10)) < 300);
+    t.true(...compared(await put("small", 10), "<", 300));
     await takeFreeSpace();
     const statuses = await Promise.all(Array.from({ length: 6 }, (_, at) => put(`large${at}`, 900_000)));
     t.deepEqual([...new Set(statuses)], [507]);
     t.is((await fetch(`${node.url}/v1/kv/small`, { method: "DELETE" })).ok, true);
     await rm(otherFile);
-    t.true((await put("large", 900_000)) < 300);
+    t.true(...compared(await put("large", 900_000), "<", 300));
   },
 );
 

@@ -20,6 +20,7 @@ import { freePort } from "../support/ports.ts";
 import { pairs, putAll } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
+import { compared } from "../support/explained.ts";
 
 const MEMORY_MAX_MIB = 64;
 const KEYS = 3_000;
@@ -159,7 +160,7 @@ async function sendFrames(t: ExecutionContext, setup: Setup): Promise<void> {
       [...dots].map(([key, dot]) => entryOf(key, [], [dot])),
     ),
   );
-  t.true((await statusOf(setup)).refused.valuesKept >= 2 * KEYS);
+  t.true(...compared((await statusOf(setup)).refused.valuesKept, ">=", 2 * KEYS));
   await attempt("dots that the node never issued", () =>
     expectRejected("dot", () => peer.push(node.url, [entryOf("k1", [], [{ incarnation: own, counter: 10 * KEYS }])])),
   );

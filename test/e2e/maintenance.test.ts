@@ -17,6 +17,7 @@ import { allUp, createProcessCluster, pairs, putAll, sameData, startProcessClust
 import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
+import { compared } from "../support/explained.ts";
 
 const MODES = { unpartitioned: [], "--primary": ["--primary"], ring: ["--copies=2", "--partitions=8"] };
 
@@ -51,7 +52,7 @@ for (const [mode, extra] of Object.entries({ ...MODES, "--primary": ["--primary"
       proxy.begin({ kind: "hang after", bytes });
       await emptied.start({ extra });
       await waitFor("the fill to hang", async () => proxy.isHanging && (await readinessOf(emptied)).includes("still copying"), { nodes });
-      t.true((await emptied.client.status()).keysHere! < 300);
+      t.true(...compared((await emptied.client.status()).keysHere!, "<", 300));
       t.is(await readinessOf(source), "ready");
       t.like(await ask(source), { exitCode: 1 });
       await emptied.end("SIGKILL");

@@ -9,6 +9,7 @@ import { connect } from "../support/patience.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
 import { allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
 import { waitFor } from "../support/wait.ts";
+import { compared } from "../support/explained.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -58,7 +59,7 @@ test("concurrent renewals, deletions, overwrites and set changes merge the same 
           t.is(await node.get(`out/${name}`), undefined, `out/${name}`);
           const renewed = await node.read(`new/${name}`);
           t.like(renewed, { value: "new", siblings: 1 });
-          t.true(renewed!.expiresInMs! > 60_000);
+          t.true(...compared(renewed!.expiresInMs!, ">", 60_000));
           t.deepEqual(((await node.get(`cart/${name}`)) as string[]).sort(), ["milk", "tea"]);
         }
       }

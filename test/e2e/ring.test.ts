@@ -16,6 +16,7 @@ import { NodeProcess, type ProcessOptions } from "../support/processes.ts";
 import { isRingSettled, ringReport } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
+import { compared } from "../support/explained.ts";
 
 const MIB = 1024 * 1024;
 
@@ -167,5 +168,5 @@ test.serial("a move rests only beside clients", async (t) => {
   const n3 = await cluster.add("n3");
   await cluster.settle().finally(() => (isDone = true));
   await client;
-  t.true((await metricAt(n3, "concord_ring_move_rest_seconds_total")) > 0);
+  t.true(...compared(await metricAt(n3, "concord_ring_move_rest_seconds_total"), ">", 0));
 });

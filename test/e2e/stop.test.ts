@@ -14,6 +14,7 @@ import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
+import { compared } from "../support/explained.ts";
 
 needTool("script");
 
@@ -160,7 +161,7 @@ test.serial("a failing disk: writes are rejected, acknowledged writes survive, t
       break;
     }
   }
-  t.true(acknowledged.length < 1_000);
+  t.true(...compared(acknowledged.length, "<", 1_000));
   t.deepEqual(await node.exited, { code: 4, signal: null }, node.lines.join("\n"));
   // A short write has no error code, so either message is correct.
   t.regex(

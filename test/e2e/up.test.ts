@@ -20,6 +20,7 @@ import { keepLines, plainEnvironment, type Exit } from "../support/processes.ts"
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
+import { including, someOf } from "../support/explained.ts";
 
 interface Up {
   readonly child: ChildProcess;
@@ -309,7 +310,9 @@ test.serial("up: its page stops, pauses, wipes and starts nodes, cuts links, and
   await put("node1", "apple", "2");
   await put("node2", "apple", "3");
   await waitFor("two hashes", async () => hashes(await fetchView()) === 2, {});
-  t.true(page.events.some(({ event, data: payload }) => event === "ping" && payload["from"] === "node1" && payload["arrives"] === false));
+  t.true(
+    ...someOf(page.events, ({ event, data: payload }) => event === "ping" && payload["from"] === "node1" && payload["arrives"] === false),
+  );
   await act("wires/node1-node2/join");
   await act("wires/node1-node3/join");
   await agree("they hold both values");
@@ -358,7 +361,7 @@ test.serial("up: its page stops, pauses, wipes and starts nodes, cuts links, and
     t.is((await send(url, "POST", "/up/nodes/node1/wipe", { headers })).status, 403, JSON.stringify(headers));
   t.is((await send(url, "GET", "/up/nodes/node1/wipe")).status, 405);
   t.is((await send(url, "GET", "/node1")).headers.location, "node1/");
-  t.true((await send(url, "GET", "/")).text.includes(`curl -N ${url}/up/events`));
+  t.true(...including((await send(url, "GET", "/")).text, `curl -N ${url}/up/events`));
   t.is((await send(url, "POST", "/up/nodes/node1/burn")).status, 404);
 
   // A write that follows the response to a cut must not cross the link, so the response waits for a node that is slow.
@@ -370,7 +373,7 @@ test.serial("up: its page stops, pauses, wipes and starts nodes, cuts links, and
   await fetchView();
   t.not(earlyStatus, 200);
   process.kill(slow, "SIGCONT");
-  t.true([200, 202].includes(await cutting));
+  t.true(...including([200, 202], await cutting));
 
   await act("nodes/node2/pause");
   up.child.kill("SIGINT");

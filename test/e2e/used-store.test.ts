@@ -12,6 +12,7 @@ import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { loseContext, writeUsedStore } from "../support/used-store.ts";
 import { waitFor } from "../support/wait.ts";
+import { compared } from "../support/explained.ts";
 
 /** Several windows of gaps, and several pages of dots. */
 const KEYS = 40_000;
@@ -67,7 +68,7 @@ test.serial("a rebuilt store fills a new node, and its backup and its rescue kee
   const home = await temporaryFolder(t);
   t.like(await runCommand(backup, [join(home, "backup"), `--node=${target.url}`]), { exitCode: 0 });
   const { hash, exceptions } = await target.client.status();
-  t.true(exceptions > KEYS - 1_000);
+  t.true(...compared(exceptions, ">", KEYS - 1_000));
   await target.end("SIGTERM");
   await cp(target.options.folder!, join(home, "stopped"), { recursive: true });
   await source.end("SIGTERM");

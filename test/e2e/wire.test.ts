@@ -9,6 +9,7 @@ import { PINGS } from "../support/wire-tap.ts";
 import { healTogether } from "../support/wire-many.ts";
 import { Wire, type Counted } from "../support/wire.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
+import { including } from "../support/explained.ts";
 
 /** Enough for several pages. */
 const KEYS = 10_000;
@@ -50,7 +51,7 @@ test.serial(
     await wire.inSync();
     while (wire.toStays.messages.length < 2 || wire.toReturns.messages.length < 2) await sleep(100);
     for (const crossing of [...wire.toStays.messages, ...wire.toReturns.messages]) {
-      t.true((PINGS as readonly string[]).includes(crossing.kind));
+      t.true(...including(PINGS as readonly string[], crossing.kind));
       t.true(crossing.protocolBytes <= PONG_BYTES, `${crossing.protocolBytes} bytes`);
     }
   },

@@ -12,6 +12,7 @@ import { freePorts } from "../support/ports.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { readText, unlessStalled } from "./test-lesson.ts";
+import { compared } from "../support/explained.ts";
 
 const [COMPOSE, IMAGE, PAGE] = ["compose.yaml", "Containerfile", "README.md"].map((name) => readText(`examples/containers/${name}`)) as [
   string,
@@ -38,7 +39,7 @@ function environmentOf(service: string, ports: readonly number[], home: string):
 }
 
 test("the image defaults to Node 24 or later", (t) => {
-  t.true(Number(/^ARG NODE=(\d+)$/m.exec(IMAGE)![1]) >= 24);
+  t.true(...compared(Number(/^ARG NODE=(\d+)$/m.exec(IMAGE)![1]), ">=", 24));
 });
 
 test("the image has the optional packages that the command loads", (t) => {
@@ -90,7 +91,7 @@ test("the page's commands start a ring of three, and a fourth node takes its sha
     const now = await fourth!.status();
     return now.partitions?.here.length === 48 && now.keys === 400 && now;
   });
-  t.true(status.keysHere! < 400);
+  t.true(...compared(status.keysHere!, "<", 400));
   const [, service = "", command = ""] = /exec (\S+) (.*)/.exec(commandWith(" exec "))!;
   const ring = await waitFor("the drops", async () => {
     const text = await shell(command, environmentOf(service, ports, home)).catch(unlessStalled);

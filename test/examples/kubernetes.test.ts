@@ -23,6 +23,7 @@ import { plainEnvironment } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { readText, unlessStalled } from "./test-lesson.ts";
+import { compared } from "../support/explained.ts";
 
 const MODELS = { Service, PodDisruptionBudget, StatefulSet };
 const OBJECTS = parseAllDocuments(readText("examples/kubernetes/concord.yaml")).map((one) => one.toJS() as { kind: keyof typeof MODELS });
@@ -59,7 +60,7 @@ test("the pods fit beside a tainted machine and in a restricted namespace, and n
     topologySpreadConstraints: [{ nodeTaintsPolicy: "Honor" }],
     securityContext: { seccompProfile: { type: "RuntimeDefault" } },
   });
-  t.true(CONTAINER.livenessProbe!.terminationGracePeriodSeconds! < SET.template.spec!.terminationGracePeriodSeconds!);
+  t.true(...compared(CONTAINER.livenessProbe!.terminationGracePeriodSeconds!, "<", SET.template.spec!.terminationGracePeriodSeconds!));
   t.is(SET.updateStrategy?.type, "OnDelete");
   t.regex(CONTAINER.env!.find(({ name }) => name === "CONCORD_ADDRESS")!.value!, /\.\$\(NAMESPACE\)\.svc:/);
 });

@@ -12,6 +12,7 @@ import { certificatesFor, clusterKeyFile, secretFile, tokenFile, WRITE_TOKEN } f
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 import { DONE, EXAMPLES, examplesIn, Scene } from "./manual.ts";
+import { compared } from "../support/explained.ts";
 
 needTool("mosquitto_pub");
 needTool("redis-server");
@@ -263,7 +264,7 @@ test.serial("the page of two nodes", async (t) => {
 
 test.serial("every command and program in the manual has run", (t) => {
   const left = EXAMPLES.filter((example) => !DONE.has(example));
-  t.true(DONE.size > 50);
+  t.true(...compared(DONE.size, ">", 50));
   const unexplained = left.filter(({ text }) => !Object.hasOwn(NOT_RUN, text)).map(({ page, text }) => `${page}: ${text}`);
   t.deepEqual(unexplained, [], "add these to a test in this file");
   t.deepEqual(

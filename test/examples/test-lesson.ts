@@ -14,6 +14,7 @@ import { plain } from "./compare.ts";
 import { parseLesson, replaceOutputs, type Step } from "./lesson.ts";
 import { meteredIn } from "./meters.ts";
 import { runSteps } from "./run.ts";
+import { compared } from "../support/explained.ts";
 
 const root = pathToFileURL(`${ROOT}/`);
 const isUpdate = process.env.UPDATE_LESSONS === "1";
@@ -39,7 +40,7 @@ export function testPage(path: string, options: PageOptions = {}): void {
 async function runPage(t: ExecutionContext, path: string, { section, compiles = false, isShort = false }: PageOptions): Promise<void> {
   const text = readText(path);
   const steps = parseLesson(text, section);
-  t.true(steps.length > (isShort ? 0 : 3));
+  t.true(...compared(steps.length, ">", isShort ? 0 : 3));
   const metered = steps.flatMap(({ kind, lines }) => (kind === "commands" ? lines.filter(meteredIn) : []));
   t.deepEqual(metered, [], "these curl commands print a progress meter on a terminal: add -s");
   const repairs = steps.flatMap(({ expected }) => expected.filter((line) => /^last (repair|sent) +(?!none yet|nothing yet| )/.test(line)));

@@ -6,6 +6,7 @@ import { requestAll, hasClusterId } from "./answers.ts";
 import { unintended } from "./intended-changes.ts";
 import { readRecorded, releases, releasesWith } from "./releases.ts";
 import { losses } from "./seen.ts";
+import { compared } from "../support/explained.ts";
 
 test("HTTP responses are compatible with those of every release", async (t) => {
   const alone = await startTestNode(t);
@@ -24,7 +25,7 @@ test("HTTP responses are compatible with those of every release", async (t) => {
       / \/v1\/(kv|collections|read|batch|count|conflicts|watch|why)\b/.test(request),
     );
     const gained = onKeys.flatMap((request) => losses(seen[request]!.body, recorded[request]!.body, request));
-    t.true(onKeys.length > 30);
+    t.true(...compared(onKeys.length, ">", 30));
     t.deepEqual(
       gained.filter((difference) => difference.includes(" is missing")),
       [],

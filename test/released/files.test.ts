@@ -24,6 +24,7 @@ import { unintended } from "./intended-changes.ts";
 import { kindsOf, type KindReplies } from "./kinds.ts";
 import { isSinceFourth, readRecorded, releasesWith, unpacked } from "./releases.ts";
 import { losses } from "./seen.ts";
+import { compared } from "../support/explained.ts";
 
 async function start(t: ExecutionContext, folder?: string) {
   const node = await startTestNode(t, { folder, merge: readMerge("merge", MERGE), name: "released" });
@@ -67,7 +68,7 @@ for (const release of releasesWith("burst.br")) {
     // Before 0.4.0, a folder got the lowest format that its content needed.
     const format = isSinceFourth(release) ? 5 : 3;
     t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format });
-    t.true(statSync(join(folder, WAL_FILE)).size > SHORT_WAL_BYTES);
+    t.true(...compared(statSync(join(folder, WAL_FILE)).size, ">", SHORT_WAL_BYTES));
     const { keys, hash } = (await start(t, folder)).kv.status();
     t.deepEqual({ keys, hash }, readRecorded(release, "burst.json"));
   });

@@ -4,6 +4,7 @@ import type { Connection } from "../../lib/client/sdk/connect.ts";
 import { connect } from "../support/patience.ts";
 import { sameHash, startProcessCluster } from "../support/process-clusters.ts";
 import { PEER_RELEASES, releasedProgram } from "./releases.ts";
+import { including } from "../support/explained.ts";
 
 /** A touch does not change the store hash, so `sameHash` does not wait for it. */
 const BOTH = { copies: 2 };
@@ -31,7 +32,7 @@ for (const release of PEER_RELEASES)
     await sameHash(nodes);
     for (const node of [there, here]) {
       t.is(await node.get("session"), "new");
-      t.true(((await node.get("cart/1")) as string[]).includes("eggs"));
+      t.true(...including((await node.get("cart/1")) as string[], "eggs"));
     }
     t.deepEqual(await there.get("plain"), await here.get("plain"));
     await here.touch("session", undefined, BOTH);

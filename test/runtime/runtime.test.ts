@@ -7,14 +7,15 @@ import { createCronSchedule, patternsOf, createCronTicker, isCronExpression } fr
 import { createLog } from "../../lib/runtime/log.ts";
 import { createSystemRandom } from "../../lib/runtime/random.ts";
 import { longTest } from "../support/long.ts";
+import { compared, everyOf, someOf } from "../support/explained.ts";
 
 test("clock: returns the wall time and a monotonic time", async (t) => {
   const clock = createSystemClock();
   const before = clock.now();
   await sleep(20);
   const after = clock.now();
-  t.true(Math.abs(before.wallMs - Date.now()) < 5_000);
-  t.true(after.monotonicMs - before.monotonicMs >= 10);
+  t.true(...compared(Math.abs(before.wallMs - Date.now()), "<", 5_000));
+  t.true(...compared(after.monotonicMs - before.monotonicMs, ">=", 10));
 });
 
 test("clock: a timer never fires early, because a replica that is woken early does not ask again", async (t) => {
@@ -23,16 +24,17 @@ test("clock: a timer never fires early, because a replica that is woken early do
     const afterMs = 1 + (i % 10) / 10;
     const dueMs = clock.now().monotonicMs + afterMs;
     await new Promise<void>((resolve) => afterAtLeast(afterMs, resolve));
-    t.true(clock.now().monotonicMs >= dueMs);
+    t.true(...compared(clock.now().monotonicMs, ">=", dueMs));
   }
 });
 
 test("random: 32 bits, past the first block, without an obvious pattern", (t) => {
   const random = createSystemRandom();
   const drawn = Array.from({ length: 1_000 }, () => random.uint32());
-  t.true(drawn.every((number) => Number.isInteger(number) && number >= 0 && number < 2 ** 32));
-  t.true(new Set(drawn).size > 990);
-  t.true(drawn.some((number) => number > 2 ** 31) && drawn.some((number) => number < 2 ** 31));
+  t.true(...everyOf(drawn, (number) => Number.isInteger(number) && number >= 0 && number < 2 ** 32));
+  t.true(...compared(new Set(drawn).size, ">", 990));
+  t.true(...someOf(drawn, (number) => number > 2 ** 31));
+  t.true(...someOf(drawn, (number) => number < 2 ** 31));
 });
 
 /** Counts a ticker's ticks and lets the test wait for them. */
@@ -62,7 +64,7 @@ test("cron: node-cron fires the ticks, not only the watchdog", async (t) => {
     }),
   );
   await counted.more(4);
-  t.true(fired > 0);
+  t.true(...compared(fired, ">", 0));
 });
 
 test("cron: ticks about once a second until it is stopped", async (t) => {
@@ -144,7 +146,7 @@ test("log: supports the timed and json formats", (t) => {
   t.regex(timed.text, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z warn {2}\[n1\] Peer x is down\n$/);
   const { time, ...others } = JSON.parse(json.text);
   t.deepEqual(others, { level: "warn", node: "n1", message: 'Peer "x"?is down' });
-  t.true(Math.abs(Date.parse(time) - Date.now()) < 60_000);
+  t.true(...compared(Math.abs(Date.parse(time) - Date.now()), "<", 60_000));
 });
 
 test("log: text from a peer cannot inject line breaks or escape sequences", (t) => {

@@ -12,6 +12,7 @@ import { startCluster, startTestNode as startNode, until, type TestNode } from "
 import { createClient } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
 import { clusterKeyFile, READ_TOKEN, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
+import { compared } from "../support/explained.ts";
 
 /** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
 const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {}) =>
@@ -215,5 +216,5 @@ test("no secret appears in a log line, a response or an error", async (t) => {
       [],
     );
   }
-  t.true(all.length > 16);
+  t.true(...compared(all.length, ">", 16));
 });

@@ -10,6 +10,7 @@ import { runCommand } from "../cmd/terminal.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { createClient } from "../support/patience.ts";
 import { secretFolder } from "../support/secrets.ts";
+import { compared, someOf } from "../support/explained.ts";
 
 const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
 const DAY_MS = 86_400_000;
@@ -101,7 +102,7 @@ test("a node without peers loads a certificate that is only for servers, with it
   const node = await startWith(t, [await issueLeaf(root)], [root]);
   await node.install([await issueLeaf(intermediate, { usages: [serverAuth] }), intermediate]);
   await logs(node, RELOADED);
-  t.false(node.lines.some((line) => line.includes("reject")));
+  t.false(...someOf(node.lines, (line) => line.includes("reject")));
 });
 
 test("a node starts with a certificate that fails, says why, and loads any renewal", async (t) => {
@@ -120,5 +121,5 @@ test("a renewal that is not valid yet is loaded once it is, without another chan
   await node.install([await issueLeaf(root, { fromMs })]);
   await logs(node, RELOADED);
   // A certificate counts in whole seconds.
-  t.true(Date.now() >= Math.floor(fromMs / 1_000) * 1_000);
+  t.true(...compared(Date.now(), ">=", Math.floor(fromMs / 1_000) * 1_000));
 });

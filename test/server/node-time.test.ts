@@ -8,6 +8,7 @@ import { readBoot } from "../../lib/runtime/boot.ts";
 import { createSystemClock } from "../../lib/runtime/clock.ts";
 import { createClockLines, openNodeTime, TIME_FILE } from "../../lib/server/node-time.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { compared } from "../support/explained.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -56,7 +57,7 @@ test("a restarted process continues with the saved cluster time, regardless of t
   for (const offMs of [HOUR_MS, -HOUR_MS]) {
     const again = open(offMs, 1);
     if (readBoot().id === undefined) t.true(again.time.isGuessed, "the system has no boot id");
-    else t.true(Math.abs(again.clock.now().wallMs - Date.now()) < 5_000);
+    else t.true(...compared(Math.abs(again.clock.now().wallMs - Date.now()), "<", 5_000));
   }
   await writeFile(join(folder, TIME_FILE), (await readFile(join(folder, TIME_FILE), "utf8")).slice(0, 40));
   t.true(open(0, 1).time.isGuessed, "a truncated file is ignored");

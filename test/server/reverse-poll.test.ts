@@ -8,6 +8,7 @@ import { longTest } from "../support/long.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
 import { certificatesFor, clusterKeyFile } from "../support/secrets.ts";
+import { someOf } from "../support/explained.ts";
 
 interface Proxy {
   readonly url: string;
@@ -134,7 +135,7 @@ test("a response forged by a man in the middle is rejected", async (t) => {
   await put(office, "k");
   await until("the push was modified in transit", () => proxy!.answered > answered);
   t.is(home.kv.get("k"), undefined);
-  t.false(home.kv.status().peers.some(({ name }) => name === "mallory"));
+  t.false(...someOf(home.kv.status().peers, ({ name }) => name === "mallory"));
   proxy!.forged = undefined;
   await until("home has the write", () => home.kv.get("k") !== undefined, [office, home]);
 });

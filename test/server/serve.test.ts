@@ -12,6 +12,7 @@ import { startCluster, startTestNode, until, type TestNode } from "../support/no
 import { freePort, freePorts } from "../support/ports.ts";
 import { clusterKeyFile } from "../support/secrets.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { compared, including } from "../support/explained.ts";
 
 const put = (node: TestNode, key: string, value: unknown, query = "") =>
   send(node.url, "POST", `/store${query}`, { body: JSON.stringify({ key, value }) });
@@ -58,7 +59,8 @@ test.serial("a node that was down is repaired, and none of its writes are lost",
   const b = await startTestNode(t, { port: portB, peers: [urlA], timeoutMs: 5_000 });
   await b.ready;
   t.is(await read(b, "only-a"), 1, `the first round must repair it first: ${b.lines.join("\n")}`);
-  t.true(b.lines.includes(`Peer ${urlA} is up`) && b.lines.includes(`${urlA}: store hashes differ, replicating`));
+  t.true(...including(b.lines, `Peer ${urlA} is up`));
+  t.true(...including(b.lines, `${urlA}: store hashes differ, replicating`));
   t.regex(
     b.lines.join("\n"),
     /repaired by full \(this node holds nothing yet\): 1 difference, 1 entry, \d+ bytes, in 1 request and \d+ ms/,
@@ -173,7 +175,7 @@ test("stopping finishes pending writes and rejects new ones", async (t) => {
   await t.throwsAsync(node.kv.write([{ key: "b", value: Buffer.from("1") }]), { message: /this node is stopping/ });
   t.is((await inFlight).status, 200);
   await stopping;
-  t.true(memory.records.size > 0);
+  t.true(...compared(memory.records.size, ">", 0));
 });
 
 test("stopping pushes the last writes to the peers", async (t) => {

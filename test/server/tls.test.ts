@@ -17,6 +17,7 @@ import { startTestNode as startNode, until, type TestNode } from "../support/nod
 import { createClient } from "../support/patience.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { certificatesFor, clusterKeyFile, type Certificates } from "../support/secrets.ts";
+import { including } from "../support/explained.ts";
 
 /** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
 const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {}) => startNode(t, { timeoutMs: 20_000, ...options });
@@ -205,7 +206,7 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
   const port = await freePort();
   const node = await startTestNode(t, { tls: paths, port, reloadEveryMs: 50 });
   const peer = await startTestNode(t, { tls: paths, peers: [`https://localhost:${port}`], reloadEveryMs: 50 });
-  t.true(node.lines.includes("this node's certificate expires in 4 days; renew it with concord certs"));
+  t.true(...including(node.lines, "this node's certificate expires in 4 days; renew it with concord certs"));
   const serialOf = (): Promise<string> =>
     new Promise((resolve, reject) => {
       const socket = connect({ port, host: "localhost", ca: peerOf(good).ca }, () => {

@@ -5,6 +5,7 @@ import { hasStreamRecords } from "../../lib/sim/checks/stream-records.ts";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 import { longTest } from "../support/long.ts";
+import { everyOf } from "../support/explained.ts";
 
 test("a hash with a TTL and a list keep their members through the faults", async (t) => {
   const plans = Array.from({ length: 4 }, (_, at) => generatePlan(1_006 + 20 * at)).filter(hasExpiringCollections);
@@ -13,7 +14,7 @@ test("a hash with a TTL and a list keep their members through the faults", async
 
 longTest("a capped stream keeps its records and its last id through the faults, also on a ring", async (t) => {
   const plans = [...[2_013, 2_033, 2_053, 2_073].map((seed) => generatePlan(seed)), generatePlan(2_013, { ring: true })];
-  t.true(plans.every(hasStreamRecords));
+  t.true(...everyOf(plans, hasStreamRecords));
   for (const plan of plans) t.is((await simulate(plan)).failure, undefined, `seed ${plan.seed}`);
 });
 

@@ -6,6 +6,7 @@ import { simulate } from "../../lib/sim/simulate.ts";
 import { longTest } from "../support/long.ts";
 import { foundPlan, seedOf } from "./mutant-seeds.ts";
 import { FOUND_MUTANTS } from "./mutants-of-found.ts";
+import { compared, including } from "../support/explained.ts";
 
 for (const mutant of FOUND_MUTANTS) {
   longTest(`the plan ${mutant.plan} passes`, async (t) => {
@@ -23,8 +24,8 @@ test("a ring's node that lists no peers never leaves without a receipt, because 
     .filter(({ nodes }) => nodes.some(({ peers }) => peers.length === 0))
     .flatMap(({ nodes, faults }) => nodes.filter(({ name }) => faults.some((fault) => fault.kind === "left" && fault.node === name)))
     .map(({ peers }) => peers.length);
-  t.true(peersOfLeavers.length >= 10);
-  t.false(peersOfLeavers.includes(0));
+  t.true(...compared(peersOfLeavers.length, ">=", 10));
+  t.false(...including(peersOfLeavers, 0));
 });
 
 test.serial("a copy that was filled before a restart may lag while the node fills its other copies", async (t) => {

@@ -4,6 +4,7 @@ import { runSeeds } from "../../lib/sim/campaign.ts";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 import { longTest } from "../support/long.ts";
+import { compared } from "../support/explained.ts";
 
 longTest("a sample of rings passes all checks while copies move", async (t) => {
   const { failed, coverage } = await runSeeds({ from: 4, count: 4, limits: { ring: true } });
@@ -25,5 +26,6 @@ test("the same seed gives the same ring", async (t) => {
 test("the seeds plan rings of 3 to 20 nodes", (t) => {
   const sizes = Array.from({ length: 500 }, (_, seed) => generatePlan(seed, { ring: true, operations: 0 }).nodes.length);
   t.is(Math.min(...sizes), 3);
-  t.true(Math.max(...sizes) > 16 && Math.max(...sizes) <= 20);
+  t.true(...compared(Math.max(...sizes), ">", 16));
+  t.true(...compared(Math.max(...sizes), "<=", 20));
 });

@@ -7,6 +7,7 @@ import { judge, weigh } from "../../lib/sim/rule/judge.ts";
 import { nameOf, ruleIn, type Dot, type Entry, type Held, type MergeRule } from "../../lib/sim/rule/rule.ts";
 import { formatStory } from "../../lib/sim/rule/story.ts";
 import * as start from "../../examples/11-your-own-merge-rule/rule.ts";
+import { compared } from "../support/explained.ts";
 
 const starterRule = start as unknown as MergeRule;
 
@@ -127,13 +128,13 @@ const tombstoneRule = {
 
 test("the store's merge rule passes, and keeps no tombstones", async (t) => {
   t.is((await judge(storeRule, 1, 300)).failed, undefined);
-  t.true(weigh(storeRule).kept < 200);
+  t.true(...compared(weigh(storeRule).kept, "<", 200));
 });
 
 test("a rule with tombstones passes too, but its state grows", async (t) => {
   const { failed } = await judge(tombstoneRule, 1, 300);
   t.is(failed, undefined);
-  t.true(weigh(tombstoneRule).kept > 1_000);
+  t.true(...compared(weigh(tombstoneRule).kept, ">", 1_000));
 });
 
 test("the error for an invalid rule file names what is missing", (t) => {

@@ -4,6 +4,7 @@ import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import type { Plan } from "../../lib/sim/plan.ts";
 import { shrink, sizeOf } from "../../lib/sim/shrink.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
+import { compared, everyOf } from "../support/explained.ts";
 
 const planted = (): Plan => generatePlan(12, { nodes: 4, operations: 90 });
 
@@ -18,8 +19,8 @@ test("a failure that needs two operations and a fault shrinks to these", async (
   const smallest = await shrink(plan, fails, { runsMax: 5_000 });
   t.deepEqual(smallest.operations.map(({ id }) => id).sort(), [first, second].sort());
   t.is(smallest.faults.length, 1);
-  t.true(smallest.operations.every(({ parts }) => parts.length === 1));
-  t.true(smallest.nodes.length < plan.nodes.length);
+  t.true(...everyOf(smallest.operations, ({ parts }) => parts.length === 1));
+  t.true(...compared(smallest.nodes.length, "<", plan.nodes.length));
 });
 
 test("unneeded nodes are removed, along with all references to them", async (t) => {

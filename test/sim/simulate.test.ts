@@ -7,6 +7,7 @@ import { FAULT_NAMES, type PlannedNode } from "../../lib/sim/plan.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { ROUNDS_MAX, simulate } from "../../lib/sim/simulate.ts";
 import { longTest, longTestIf } from "../support/long.ts";
+import { compared, everyOf, including } from "../support/explained.ts";
 
 test("the same seed gives the same run, to the last byte", async (t) => {
   for (const seed of [1, 7, 20]) {
@@ -37,10 +38,10 @@ longTest("a sample of seeds passes all checks, and a campaign adds up the covera
   const { seeds, failed, coverage, rounds } = await runSeeds({ from: 500, count: 5 });
   t.deepEqual(failed, []);
   t.is(seeds, 5);
-  t.true(Math.max(...rounds.keys()) <= ROUNDS_MAX);
+  t.true(...compared(Math.max(...rounds.keys()), "<=", ROUNDS_MAX));
   const expected = new Coverage();
   for (let seed = 500; seed < 505; seed++) expected.add((await simulate(generatePlan(seed))).coverage);
-  t.true(expected.of("put") > 0);
+  t.true(...compared(expected.of("put"), ">", 0));
   t.deepEqual(coverage.lines(), expected.lines());
 });
 
@@ -62,7 +63,7 @@ test("generated plans respect their limits", (t) => {
     const plan = generatePlan(seed, { nodes: 5, operations: 12, faults: ["loss", "pause"] });
     t.is(plan.nodes.length, 5);
     t.is(plan.operations.length, 12);
-    t.true(plan.faults.every(({ kind }) => kind === "loss" || kind === "pause"));
+    t.true(...everyOf(plan.faults, ({ kind }) => kind === "loss" || kind === "pause"));
     t.deepEqual(generatePlan(seed, { faults: [] }).faults, []);
   }
 });
@@ -102,8 +103,8 @@ test("coverage counts can be added, and list the missing events", (t) => {
   other.count("swept");
   one.add(other);
   t.is(one.of("loss"), 3);
-  t.false(one.missing().includes("swept"));
-  t.true(one.missing().includes("split"));
+  t.false(...including(one.missing(), "swept"));
+  t.true(...including(one.missing(), "split"));
   t.regex(one.lines().join("\n"), /loss 3/);
 });
 
@@ -121,5 +122,5 @@ test("random streams are reproducible by label, independent and uniform", (t) =>
     counts.every((count) => Math.abs(count - 10_000) < 500),
     String(counts),
   );
-  t.true(draw(prng).every((value) => Number.isInteger(value) && value >= 0 && value < 2 ** 32));
+  t.true(...everyOf(draw(prng), (value) => Number.isInteger(value) && value >= 0 && value < 2 ** 32));
 });

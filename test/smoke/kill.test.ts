@@ -5,6 +5,7 @@ import { contentOf } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
+import { compared } from "../support/explained.ts";
 
 test.serial("every acknowledged write survives kill -9 during writes", async (t) => {
   const port = await freePort();
@@ -32,7 +33,7 @@ test.serial("every acknowledged write survives kill -9 during writes", async (t)
     await Promise.all(writers);
     await node.start();
     const content = await contentOf(node);
-    t.true(acknowledged.size > 50);
+    t.true(...compared(acknowledged.size, ">", 50));
     const lost = [...acknowledged].filter(([key, value]) => content[key] !== value);
     t.deepEqual(lost, [], `run ${run}`);
   }

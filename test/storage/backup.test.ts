@@ -14,6 +14,7 @@ import { withCopies, type CopiedStorage } from "../../lib/storage/backup/online-
 import { writeWholeFile } from "../../lib/storage/atomic-file.ts";
 import { put, remove, rowsOf, text } from "../contract/storage-engine.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { including } from "../support/explained.ts";
 
 const never = new AbortController().signal;
 
@@ -199,7 +200,7 @@ test("writeWholeFile is atomic and never overwrites a file", async (t) => {
   const path = join(folder, "file");
   const parts = async function* (error?: Error) {
     yield Buffer.from("one ");
-    t.false((await readdir(folder)).includes("file"));
+    t.false(...including(await readdir(folder), "file"));
     if (error !== undefined) throw error;
     yield Buffer.from("two");
   };

@@ -13,13 +13,14 @@ import { hexOf } from "../support/bytes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { burstBatch, countedBatch } from "./child.ts";
 import { fillUnderLimit, folderEngine, startChild } from "./disk.ts";
+import { compared } from "../support/explained.ts";
 
 testStorage(folderEngine("data folder", "disk"));
 
 test("data folder: a short write fails the storage and keeps acknowledged writes", async (t) => {
   const report = await fillUnderLimit(t, "disk");
   t.like(report, { codeAfter: report.code, lost: 0, stray: 0 });
-  t.true(report.acknowledged > 0);
+  t.true(...compared(report.acknowledged, ">", 0));
   t.regex(report.message, /^the (storage in \S+data failed|disk that holds \S+data is full) \(.*\): .* start this node again/);
 });
 
@@ -40,7 +41,7 @@ async function killAfter(t: ExecutionContext, folder: string, batches: number, w
     if ("acknowledged" in line) acknowledged = line.acknowledged;
     if (acknowledged >= batches - 1 && (what !== "burst" || (await isWalLong(folder)))) child.process.kill("SIGKILL");
   }
-  t.true(acknowledged >= batches - 1);
+  t.true(...compared(acknowledged, ">=", batches - 1));
   return acknowledged;
 }
 
@@ -110,11 +111,11 @@ test("data folder: a damaged or missing WAL is reported with recovery advice tha
     await t.throwsAsync(openDiskStorage({ folder }), { code: "damaged", message: /\(its write-ahead log is missing\)/ });
   await writeFile(path, journal);
   const whole = await openDiskStorage({ folder });
-  t.true(Number(text(whole.get("last"))) >= 2);
+  t.true(...compared(Number(text(whole.get("last"))), ">=", 2));
   await whole.close();
   await truncate(path, 0);
   const emptied = await openDiskStorage({ folder });
-  t.true(Number(text(emptied.get("last"))) >= 2);
+  t.true(...compared(Number(text(emptied.get("last"))), ">=", 2));
   await emptied.close();
 });
 

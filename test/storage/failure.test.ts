@@ -3,6 +3,7 @@ import { constants, tmpdir } from "node:os";
 import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { storageError } from "../../lib/storage/failure.ts";
+import { including } from "../support/explained.ts";
 
 const failed = (code: number | string): Error => Object.assign(new Error("as the system says"), { code });
 
@@ -22,7 +23,7 @@ for (const [code, expected] of [
     const error = storageError(tmpdir(), cause);
     t.is(error.code, expected);
     t.is(error.cause, cause);
-    t.true(error.message.includes(tmpdir()));
+    t.true(...including(error.message, tmpdir()));
     t.regex(error.message, /\(as the system says\): \w+/);
   });
 }

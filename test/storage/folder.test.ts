@@ -9,6 +9,7 @@ import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 import { testOnLinux } from "../support/conditions.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { startChild } from "./disk.ts";
+import { including } from "../support/explained.ts";
 
 async function refused(t: ExecutionContext, folder: string, code: ErrorCode, message: RegExp): Promise<void> {
   const error = await t.throwsAsync(openDiskStorage({ folder }), { instanceOf: ConcordError, code, message });
@@ -44,7 +45,7 @@ test("folder: an empty one is accepted, even with lost+found", async (t) => {
   await mkdir(join(folder, "lost+found"));
   await writeFile(join(folder, ".gitkeep"), "");
   await fillOnce(folder);
-  t.true((await readdir(folder)).includes(MARKER_FILE));
+  t.true(...including(await readdir(folder), MARKER_FILE));
 });
 
 test("folder: an interrupted creation resumes", async (t) => {
@@ -52,7 +53,7 @@ test("folder: an interrupted creation resumes", async (t) => {
   await writeFile(join(folder, `.${MARKER_FILE}`), "");
   await writeFile(join(folder, "data.mdb"), "");
   await fillOnce(folder);
-  t.false((await readdir(folder)).includes(`.${MARKER_FILE}`));
+  t.false(...including(await readdir(folder), `.${MARKER_FILE}`));
   const storage = await openDiskStorage({ folder });
   t.is(storage.get("a")?.length, 1);
   await storage.close();
@@ -134,7 +135,7 @@ test("folder: locked by another process, whose id is reported, until that proces
   }
   await holder.kill();
   await fillOnce(folder);
-  t.true((await readdir(folder)).includes("data.mdb"));
+  t.true(...including(await readdir(folder), "data.mdb"));
 });
 
 test("folder: stays locked during writes, and is released on close", async (t) => {

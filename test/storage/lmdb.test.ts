@@ -6,13 +6,14 @@ import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { testStorage } from "../contract/storage.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { fillUnderLimit, folderEngine } from "./disk.ts";
+import { compared } from "../support/explained.ts";
 
 testStorage(folderEngine("lmdb", "lmdb"));
 
 test("lmdb: a short write fails the storage and keeps acknowledged writes", async (t) => {
   const report = await fillUnderLimit(t, "lmdb");
   t.like(report, { code: "storage-failed", codeAfter: "storage-failed", lost: 0, stray: 0 });
-  t.true(report.acknowledged > 0);
+  t.true(...compared(report.acknowledged, ">", 0));
   t.regex(report.message, /^the storage in \S+data failed \(Input\/output error\): check the disk and the system log/);
 });
 

@@ -4,6 +4,7 @@ import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { fill } from "../contract/full-disk.ts";
 import { testStorage } from "../contract/storage.ts";
+import { compared } from "../support/explained.ts";
 
 testStorage({
   name: "memory",
@@ -40,6 +41,6 @@ test("a value that is a small part of a page does not keep the page in memory", 
     { key: "large", value: page.subarray(1000) },
   ]);
   t.deepEqual(storage.get("small"), page.subarray(100, 200));
-  t.true(storage.get("small")!.buffer.byteLength <= Buffer.poolSize);
+  t.true(...compared(storage.get("small")!.buffer.byteLength, "<=", Buffer.poolSize));
   t.is(storage.get("large")!.buffer, page.buffer, "what is most of it is held as it was given");
 });

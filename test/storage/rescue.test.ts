@@ -16,6 +16,7 @@ import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
 import { RING, settled } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { including } from "../support/explained.ts";
 
 const nameOf = (i: number): string => `user:${String(2 * i).padStart(6, "0")}`;
 const namesOf = (count: number): string[] => Array.from({ length: count }, (_, i) => nameOf(i));
@@ -175,7 +176,7 @@ test.serial("a rescue finds the leaves below a lost root, and not the deleted ke
   await node.kv.write(deleted.map((key) => ({ key, value: undefined })));
   await node.stop();
   const file = readFileSync(join(from, "data.mdb"));
-  t.true(file.includes(`e${deleted[500]}`));
+  t.true(...including(file, `e${deleted[500]}`));
   for (let at = 0; at < file.length; at += 4_096) if (file.readUInt16LE(at + 18) === 1) file.fill(0, at, at + 4_096);
   writeFileSync(join(from, "data.mdb"), file);
   t.deepEqual(await rescue(from, folder), { values: 1_000, lost: new Set(), warnings: new Set() });

@@ -22,6 +22,7 @@ import { fill } from "../contract/full-disk.ts";
 import { bytes, put, rowsOf, type Row } from "../contract/storage-engine.ts";
 import { testStorage } from "../contract/storage.ts";
 import { holds, holdsAsync } from "../support/property.ts";
+import { compared } from "../support/explained.ts";
 
 /** Small enough that every run switches segments many times. */
 const LIMITS: WalLimits = { recordBytesMax: 6_000, segmentBytes: 16_384, rowsMax: 12 };
@@ -316,7 +317,7 @@ test("after a flipped bit at any byte of the WAL, the opening has every write, o
     const bits = expected === undefined ? [at % 8] : [0, 1, 2, 3, 4, 5, 6, 7];
     for (const bit of bits) assert.match(await outcomeOf(at, bit), new RegExp(expected ?? "^k,3$"), `byte ${at}, bit ${bit}`);
   }
-  t.true(written.journal!.length > 3 * 4_096);
+  t.true(...compared(written.journal!.length, ">", 3 * 4_096));
 });
 
 test("records that were checkpointed raise no doubt, and a doubt outlasts the next opening", async (t) => {
@@ -461,7 +462,7 @@ test("the WAL is truncated after a rest, and keeps the records that are not chec
   // The twelve records of a burst, and one in the next segment.
   for (let batch = 0; batch < 13; batch++) await storage.write(newRows(batch));
   while (disk.journal!.length > 2 * LIMITS.segmentBytes) await new Promise(setImmediate);
-  t.true(disk.longest > 4 * LIMITS.segmentBytes);
+  t.true(...compared(disk.longest, ">", 4 * LIMITS.segmentBytes));
   t.is(disk.tree.get("k12 0"), undefined);
   t.is(rowsOf(await disk.open(), "k", "l").length, 130);
 });

@@ -6,6 +6,7 @@ import { startTimedNode } from "../support/nodes.ts";
 import { freeRange } from "../support/ports.ts";
 import { waitFor } from "../support/wait.ts";
 import { openShell, type Started } from "./shell.ts";
+import { someOf } from "../support/explained.ts";
 
 /** Repeats a command that only reads, until the console gives this reply. */
 function replies(node: Started, command: string, reply: string | RegExp): Promise<unknown> {
@@ -50,7 +51,7 @@ test("consoles keep their values, find each other without a flag, and merge what
   await replies(one, "nodes", "Node: node2, Status: dead");
   three.type("exit\n");
   await three.prints("Exiting...");
-  t.false(three.lines.some((line) => line.includes("Peer ")));
+  t.false(...someOf(three.lines, (line) => line.includes("Peer ")));
 
   // A folder that was created with other flags may hold a store that its owner keeps separate.
   await (await startNode({ port: 0, peers: [], folder: join(folder, "older"), log: { silent: true } })).stop();

@@ -11,6 +11,7 @@ import { startTestNode, until } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
 import { button, keyRow } from "./open-stage.ts";
 import { findVisualFaults } from "./visual-faults.ts";
+import { someOf } from "../support/explained.ts";
 
 const HTML = "<img/src=x/onerror=alert(1)>";
 
@@ -265,7 +266,7 @@ test.serial("a large collection is paged and searched, and never read whole", as
   await held[0]!.continue();
   await page.getByText("1–3 of the matches").waitFor();
   t.deepEqual(await page.locator(".members .mono").allTextContents(), ["job2999", "job1999", "job999"]);
-  t.false(paths.some((path) => path === "/v1/read" || path.startsWith("/v1/kv/")));
+  t.false(...someOf(paths, (path) => path === "/v1/read" || path.startsWith("/v1/kv/")));
   t.is(await button(page, "Edit as JSON").count(), 0);
   t.deepEqual(faults, []);
 });

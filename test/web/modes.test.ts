@@ -9,6 +9,7 @@ import { temporaryFolder } from "../support/teardown.ts";
 import { needTool } from "../torture/tools.ts";
 import { findCovered } from "./covered.ts";
 import { button, keyRow, openStage, PHONE, showLatest } from "./open-stage.ts";
+import { including } from "../support/explained.ts";
 
 const headline = (page: Page) => page.locator(".say p").first().innerText();
 
@@ -47,7 +48,7 @@ test.serial("a ring: a key goes to its holders, and partitions travel to an adde
   t.regex(story.join("\n"), /node6 gets 8 partitions to hold[^]* to node6\.[^]* drops? /);
 
   await page.getByLabel("At", { exact: true }).selectOption("at node6");
-  t.true((await page.locator(".curl code").innerText()).includes(String(nodes[5]!.port)));
+  t.true(...including(await page.locator(".curl code").innerText(), String(nodes[5]!.port)));
   await page.setViewportSize(PHONE);
   t.deepEqual(await findCovered(page, false), [], "a phone");
   await page.getByRole("link", { name: "Run" }).click();

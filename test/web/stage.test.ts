@@ -7,6 +7,7 @@ import { temporaryFolder } from "../support/teardown.ts";
 import { findCovered } from "./covered.ts";
 import { button, LAPTOP, openStage, PHONE, showLatest, SMALL } from "./open-stage.ts";
 import { findMislabelled } from "./visual-faults.ts";
+import { compared } from "../support/explained.ts";
 
 /** Stops the messages' animation at a fraction of its duration, and returns their positions. */
 const freezeAt = (share: number): string => `[...document.querySelectorAll(".message.data")].map((message) => {
@@ -84,7 +85,7 @@ for (const count of [3, 5]) {
       const { y, height } = (await page.getByRole("region", { name: "Nodes" }).getByRole("table").boundingBox())!;
       // Findings depend on this machine's disk, so their height does not count.
       const findings = (await page.locator(".findings").boundingBox())!;
-      t.true(y + height - findings.height < size.height);
+      t.true(...compared(y + height - findings.height, "<", size.height));
     }
     t.deepEqual(faults, []);
   });
@@ -107,7 +108,7 @@ test.serial("a write travels far, and covers nothing on its way", async (t) => {
       `at ${share}`,
     );
   }
-  for (const at of [0, 1]) t.true(positions.at(-1)![at]!.x - positions[0]![at]!.x > 250);
+  for (const at of [0, 1]) t.true(...compared(positions.at(-1)![at]!.x - positions[0]![at]!.x, ">", 250));
   t.deepEqual(faults, []);
 });
 

@@ -13,6 +13,7 @@ import { runCommand } from "../../cmd/terminal.ts";
 import { entry, externalStore, openBroker, startAt } from "../../net/mqtt/support.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { compared } from "../../support/explained.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd()));
@@ -89,7 +90,7 @@ test.serial("commands and other writes of one key share commits, get distinct su
     sums.sort((x, y) => x - y),
     all,
   );
-  t.true((await revisionNow()) - before < all.length / 2);
+  t.true(...compared((await revisionNow()) - before, "<", all.length / 2));
   t.is(await node.command("PEXPIRETIME lock:n"), expiry);
 });
 

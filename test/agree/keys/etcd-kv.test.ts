@@ -15,6 +15,7 @@ import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { waitFor } from "../../support/wait.ts";
 import { startLossyProxy } from "./support.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd()));
@@ -81,9 +82,9 @@ test.serial("simultaneous reads and writes share transactions, and each gets its
     put("twice", "1"),
   ];
   const receipts = await Promise.all(writes.map((write) => kv.write([write])));
-  t.true(new Set(receipts.map(({ tags }) => tags[0])).size < 20);
+  t.true(...compared(new Set(receipts.map(({ tags }) => tags[0])).size, "<", 20));
   const texts = await Promise.all([...writes.map(({ key }) => textOf(kv, key)), textOf(kv, "none")]);
-  t.true(writes.map(toKvOperation).every(({ value }, at) => texts[at] === String(value)));
+  t.true(...everyOf(writes.map(toKvOperation), ({ value }, at) => texts[at] === String(value)));
   t.is(texts.at(-1), undefined);
 });
 

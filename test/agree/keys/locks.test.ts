@@ -12,6 +12,7 @@ import { connect } from "../../support/patience.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { startLossyProxy } from "./support.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd()));
@@ -47,7 +48,7 @@ test.serial("clients of different nodes hold a lock one at a time, with growing 
     t.true(await lock.release());
   };
   await Promise.all([0, 1, 2, 3].map(work));
-  t.true(fences.every((fence, at) => at === 0 || fence > fences[at - 1]!));
+  t.true(...everyOf(fences, (fence, at) => at === 0 || fence > fences[at - 1]!));
   await t.throwsAsync(clients[0]!.lock("job:a"), { code: "invalid", message: /name it "lock:job:a", or .*--agree --merge='job:=agreed'/ });
 });
 
@@ -74,7 +75,7 @@ test.serial("a lost answer does not cost the lock, and a lost connection aborts 
   proxy.cut();
   const second = await connect(node!.url).lock("lock:a", LONG);
   t.like(first.signal.reason, { code: "lock-lost" });
-  t.true(second.fence > first.fence);
+  t.true(...compared(second.fence, ">", first.fence));
   proxy.heal();
   t.false(await first.release());
   t.not(await node!.command("GET lock:a"), "(nil)", "the former holder's release changes nothing");
@@ -101,7 +102,7 @@ test.serial("a waiter whose lease expires before it learns of its grant goes on 
   const other = (await delay) as Awaited<typeof waiter>;
   await other.release();
   const lock = await waiter;
-  t.true(lock.fence > other.fence);
+  t.true(...compared(lock.fence, ">", other.fence));
   await lock.release();
 });
 
@@ -127,7 +128,8 @@ test.serial("a lone node grants any name, and its fencing numbers grow across a 
     await lock.release();
     await node.stop();
   }
-  t.true(Number.isSafeInteger(fences[0]) && fences[1]! > fences[0]!);
+  t.true(Number.isSafeInteger(fences[0]));
+  t.true(...compared(fences[1]!, ">", fences[0]!));
 });
 
 test.serial("concord lock passes the fencing number and the exit code, and stops the command of a paused holder", async (t) => {

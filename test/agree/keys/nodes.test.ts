@@ -18,6 +18,7 @@ import { openProxy } from "../../support/proxy.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { startLossyProxy } from "./support.ts";
+import { everyOf } from "../../support/explained.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd()));
@@ -168,7 +169,7 @@ test.serial(
     const nodes = await startRing(t, 2, () => shared);
     const old = Array.from({ length: 20 }, (_, i) => `lock:${i}-key`);
     await nodes[0]!.keys.write([...old, "a", "b", "z"].map((key) => ({ key, value: Buffer.from("7") })));
-    t.true(nodes.every(({ kv }) => kv.count({ prefix: "lock:" }).count > 0));
+    t.true(...everyOf(nodes, ({ kv }) => kv.count({ prefix: "lock:" }).count > 0));
     nodes.push(await startTestNode(t, { ...RING, ...shared, merge, join: [nodes[0]!.address] }));
     await settled(nodes);
     const node = nodes[2]!;

@@ -23,6 +23,7 @@ import { allDown, createProcessCluster } from "../../support/process-clusters.ts
 import { clusterKeyFile, secretFile } from "../../support/secrets.ts";
 import { waitFor } from "../../support/wait.ts";
 import { needTool } from "../../torture/tools.ts";
+import { including } from "../../support/explained.ts";
 
 test("when all members move at once, the move is named, and its remedy keeps the keys", async (t) => {
   const [group, ...nodes] = await AgreeGroup.start(t, 2);
@@ -196,7 +197,7 @@ async function checkClosed(
   const flags = execFileSync(needTool("ps"), ["-ww", "-o", "args=", "-p", `${(await node.view())!.pid}`], { encoding: "utf8" }).split(
     /\s+/,
   );
-  t.true(flags.includes("--listen-client-urls=unix://client:0"));
+  t.true(...including(flags, "--listen-client-urls=unix://client:0"));
 }
 
 async function checkReports(t: ExecutionContext, node: AgreeNode): Promise<void> {

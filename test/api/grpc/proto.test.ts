@@ -9,6 +9,7 @@ import { file_kvstore } from "../../../lib/api/grpc/generated/kvstore_pb.ts";
 import { file_reflection_v1alpha } from "../../../lib/api/grpc/generated/reflection-v1alpha_pb.ts";
 import { file_reflection } from "../../../lib/api/grpc/generated/reflection_pb.ts";
 import { proto } from "./support.ts";
+import { compared } from "../../support/explained.ts";
 
 /** Everything that affects the wire format, with one line per field, enum value and method. */
 function linesOf({ package: name, messageType, enumType, service }: FileDescriptorProto): string[] {
@@ -41,7 +42,7 @@ for (const [name, generated] of Object.entries(FILES)) {
       "fileDescriptorProtos" in one ? [one as { readonly fileDescriptorProtos: readonly Uint8Array[] }] : [],
     );
     const [written] = messages[0]!.fileDescriptorProtos.map((bytes) => fromBinary(FileDescriptorProtoSchema, bytes));
-    t.true(linesOf(generated.proto).length > 5);
+    t.true(...compared(linesOf(generated.proto).length, ">", 5));
     t.deepEqual(linesOf(written!), linesOf(generated.proto));
   });
 }

@@ -8,6 +8,7 @@ import { send } from "../../support/http.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { serveDuring } from "../../support/ports.ts";
 import { clusterKeyFile, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
+import { including } from "../../support/explained.ts";
 
 const PAIR = '{"key":"k","value":1}';
 const APP = "https://app.example.com";
@@ -67,7 +68,7 @@ test("a preflight allows tracing headers", async (t) => {
   };
   const allowed = (await send(url, "OPTIONS", "/v1/kv/k", { headers })).headers["access-control-allow-headers"]!.split(", ");
   for (const name of requested) t.is(allowed.filter((one) => one === name).length, 1, name);
-  t.false(allowed.includes("no name"));
+  t.false(...including(allowed, "no name"));
 });
 
 test("a node that trusts its own machine rejects unknown host names", async (t) => {

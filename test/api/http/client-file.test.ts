@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import test from "ava";
 import type * as client from "../../../lib/client/sdk/connect.ts";
 import { startTestNode } from "../../support/nodes.ts";
+import { including } from "../../support/explained.ts";
 
 test("/client.js is a working module and can be revalidated with its ETag", async (t) => {
   const node = await startTestNode(t);
@@ -37,7 +38,7 @@ test("GET / serves a self-contained page with a CSP to browsers, and example com
   t.regex(html, /preact [\d.]+\. Copyright[^]*Permission is hereby granted/);
   const [, script = ""] = /<script type="module">([^]*?)<\/script>/.exec(html) ?? [];
   const hash = createHash("sha256").update(script).digest("base64");
-  t.true(page.headers.get("content-security-policy")!.includes(`default-src 'none'; script-src 'sha256-${hash}'; style-src 'sha256-`));
+  t.true(...including(page.headers.get("content-security-policy")!, `default-src 'none'; script-src 'sha256-${hash}'; style-src 'sha256-`));
   const again = await fetch(node.url, { headers: { ...headers, "if-none-match": page.headers.get("etag")! } });
   t.deepEqual([again.status, await again.text()], [304, ""]);
 });

@@ -9,6 +9,7 @@ import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send } from "../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { serveDuring } from "../../support/ports.ts";
+import { compared } from "../../support/explained.ts";
 
 test("while the data is being opened, the node is alive but not ready, and reports why", async (t) => {
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0, createStartupApp });
@@ -50,7 +51,7 @@ test("a node whose storage has failed is alive and not ready", async (t) => {
   const storage: Storage = { ...inner, write: () => Promise.reject(new Error("the disk is gone")) };
   const node = await startTestNode(t, { storage });
   await node.ready;
-  t.true((await send(node.url, "POST", "/store", { body: '{"key":"k","value":1}' })).status >= 500);
+  t.true(...compared((await send(node.url, "POST", "/store", { body: '{"key":"k","value":1}' })).status, ">=", 500));
   const { status, json } = await send(node.url, "GET", "/readyz");
   t.is(status, 503);
   t.regex(json.error, /^not ready: .*the disk is gone/);
@@ -101,26 +102,26 @@ test("metrics count requests, writes and repairs", async (t) => {
   t.is(value(ofA, 'concord_http_requests_total{route="GET /store/key",status="4xx"}'), 2);
   t.is(value(ofA, 'concord_http_request_duration_seconds_count{route="GET /store/key"}'), 3);
   t.is(value(ofA, 'concord_http_request_duration_seconds_bucket{route="GET /store/key",le="+Inf"}'), 3);
-  t.true(value(ofA, 'concord_http_request_duration_seconds_sum{route="GET /store/key"}')! > 0);
+  t.true(...compared(value(ofA, 'concord_http_request_duration_seconds_sum{route="GET /store/key"}')!, ">", 0));
   t.is(value(ofA, 'concord_refused_total{source="http",reason="malformed"}'), 1, "404 is not a rejection");
   t.is(value(ofB, 'concord_refused_total{source="http",reason="malformed"}'), undefined, "each node counts for itself");
   t.is(value(ofA, 'concord_peers{status="alive"}'), 1);
   t.is(value(ofA, `concord_peer_up{peer="${b!.address}"}`), 1);
   t.is(value(ofA, `concord_peer_lag_seconds{peer="${b!.address}"}`), 0);
-  t.true(value(ofA, `concord_peer_round_trip_seconds{peer="${b!.address}"}`)! > 0);
+  t.true(...compared(value(ofA, `concord_peer_round_trip_seconds{peer="${b!.address}"}`)!, ">", 0));
   const repairs = [...ofB].filter(([sample]) => sample.startsWith("concord_repairs_total{")).map(([sample]) => sample);
   t.true(
     repairs.some((sample) => /kind="(delta|full)",result="joined"/.test(sample)),
     repairs.join(),
   );
-  t.true(value(ofB, 'concord_repair_bytes_total{direction="in"}')! > 0);
-  t.true(value(ofA, 'concord_repair_bytes_total{direction="out"}')! > 0);
+  t.true(...compared(value(ofB, 'concord_repair_bytes_total{direction="in"}')!, ">", 0));
+  t.true(...compared(value(ofA, 'concord_repair_bytes_total{direction="out"}')!, ">", 0));
   for (const of of [ofA, ofB]) {
     t.deepEqual([value(of, "concord_keys"), value(of, "concord_values"), value(of, "concord_siblings")], [2, 3, 1]);
     t.is(value(of, "concord_ready"), 1);
-    t.true(value(of, "concord_inbox_length")! >= 0);
-    t.true(value(of, 'concord_event_loop_lag_seconds{quantile="0.99"}')! >= 0);
-    t.true(value(of, "concord_resident_memory_bytes")! > 10_000_000);
+    t.true(...compared(value(of, "concord_inbox_length")!, ">=", 0));
+    t.true(...compared(value(of, 'concord_event_loop_lag_seconds{quantile="0.99"}')!, ">=", 0));
+    t.true(...compared(value(of, "concord_resident_memory_bytes")!, ">", 10_000_000));
   }
   const again = await metricsOf(t, a!.url);
   t.is(value(again, 'concord_http_requests_total{route="GET /metrics",status="2xx"}'), 1, "the previous scrape is counted");
@@ -140,5 +141,5 @@ test("metrics report the state and lag of a peer that is down and differs", asyn
   const metrics = await metricsOf(t, node.url);
   t.is(metrics.get('concord_peers{status="dead"}'), 1);
   t.is(metrics.get('concord_peer_up{peer="http://localhost:1"}'), 0);
-  t.true(metrics.get('concord_peer_lag_seconds{peer="http://localhost:1"}')! > 0);
+  t.true(...compared(metrics.get('concord_peer_lag_seconds{peer="http://localhost:1"}')!, ">", 0));
 });

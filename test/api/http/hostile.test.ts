@@ -21,6 +21,7 @@ import {
   type RepairHandler,
 } from "../../support/hostile-peer.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { compared } from "../../support/explained.ts";
 
 const KEYS = 20;
 
@@ -247,7 +248,7 @@ test("comparing with a malicious peer returns the error and changes nothing", as
     t.regex(((await response.json()) as { error: string }).error, /^cannot compare with /);
   }
   t.is(node.kv.hash(), hash);
-  t.true((await violationsOf(node)).peers["malformed"]! >= 2);
+  t.true(...compared((await violationsOf(node)).peers["malformed"]!, ">=", 2));
 });
 
 test("repeated violations by a peer are logged once a minute", async (t) => {

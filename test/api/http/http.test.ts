@@ -6,6 +6,7 @@ import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { send, type TestResponse } from "../../support/http.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { needTool } from "../../torture/tools.ts";
+import { compared } from "../../support/explained.ts";
 
 needTool("curl");
 
@@ -182,7 +183,7 @@ test("GET /status reports the node's basic state", async (t) => {
   const { json } = await send(url, "GET", "/status");
   t.deepEqual([json.name, json.address, json.keys, json.hash], ["n1", "http://example.org", 0, kv.hash()]);
   t.regex(json.version, /^\d+\.\d+\.\d+/);
-  t.true(json.uptimeMs >= 0);
+  t.true(...compared(json.uptimeMs, ">=", 0));
   t.deepEqual(json.peers, []);
 });
 

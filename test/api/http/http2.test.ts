@@ -14,6 +14,7 @@ import { startTestNode, until } from "../../support/nodes.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 import { appResponding } from "./apps.ts";
+import { compared } from "../../support/explained.ts";
 
 const LARGE = Buffer.alloc(900_000, "xyz");
 
@@ -65,7 +66,7 @@ test("with TLS, ALPN selects HTTP/2, and tokens work as over HTTP/1.1", async (t
     (await ask(method, "/v1/kv/k", { body: "1", headers: token === undefined ? {} : { authorization: `Bearer ${token}` } })).status;
   t.is(await statusWith(undefined, "PUT"), 401);
   t.is(await statusWith(READ_TOKEN, "PUT"), 403);
-  t.true((await statusWith(WRITE_TOKEN, "PUT")) < 300);
+  t.true(...compared(await statusWith(WRITE_TOKEN, "PUT"), "<", 300));
   t.is(await statusWith(READ_TOKEN, "GET"), 200);
 });
 

@@ -17,6 +17,7 @@ import { longTest } from "../../support/long.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connectResp } from "../redis/resp-client.ts";
 import { appResponding } from "./apps.ts";
+import { compared } from "../../support/explained.ts";
 
 const MIB = 1024 * 1024;
 
@@ -213,7 +214,7 @@ test("connections over the hard limit are dropped and counted", async (t) => {
   };
   for (let i = 0; i < 9; i++) await open();
   await until("three are closed", () => server.meter.droppedConnections >= 3);
-  t.true(server.connections <= 6);
+  t.true(...compared(server.connections, "<=", 6));
 });
 
 test("slices: all items are handled in order, and the event loop runs in between", async (t) => {

@@ -5,6 +5,7 @@ import { createClient } from "redis";
 import type { ServeOptions } from "../../../lib/server/serve.ts";
 import { send } from "../../support/http.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { compared, including } from "../../support/explained.ts";
 
 const MERGE = [{ prefix: "max:", policy: "max" }] as const;
 
@@ -30,7 +31,7 @@ test("ioredis: strings, with every SET option", async (t) => {
   t.is(await redis.set("a", "2nd", "GET"), "1st");
   t.is(await redis.set("a", "3rd", "EX", 100), "OK");
   t.is(await redis.set("a", "4th", "KEEPTTL"), "OK");
-  t.true((await redis.ttl("a")) > 90);
+  t.true(...compared(await redis.ttl("a"), ">", 90));
   t.is(await redis.set("a", "5th", "PX", 100_000, "XX"), "OK");
   t.is(await redis.set("a", "6th"), "OK");
   t.is(await redis.ttl("a"), -1);
@@ -130,8 +131,8 @@ test("ioredis: key expiry and listing", async (t) => {
   await redis.mset(Object.fromEntries(Array.from({ length: 25 }, (_, i) => [`k${i}`, `${i}`])));
   t.is(await redis.expire("k0", 100), 1);
   t.is(await redis.expire("k0", 50, "GT"), 0);
-  t.true((await redis.pttl("k0")) > 90_000);
-  t.true(Math.abs((await redis.expiretime("k0")) - Date.now() / 1000 - 100) < 30);
+  t.true(...compared(await redis.pttl("k0"), ">", 90_000));
+  t.true(...compared(Math.abs((await redis.expiretime("k0")) - Date.now() / 1000 - 100), "<", 30));
   t.is(await redis.persist("k0"), 1);
   t.is(await redis.persist("k0"), 0);
   t.deepEqual([await redis.ttl("k0"), await redis.ttl("none")], [-1, -2]);
@@ -173,7 +174,7 @@ test("ioredis: hashes and sets, and how they appear over HTTP", async (t) => {
     [await redis.sunion("s:a", "s:b"), await redis.sinter("s:a", "s:b"), await redis.sdiff("s:a", "s:b")],
     [["x", "y", "z"], ["y"], ["x"]],
   );
-  t.true(["x", "y"].includes((await redis.spop("s:a"))!));
+  t.true(...including(["x", "y"], (await redis.spop("s:a"))!));
   t.is(await redis.scard("s:a"), 1);
   await t.throwsAsync(redis.hset("max:a", "a", 1), { message: /merge policy of this key is max, so its value must be a number/ });
   await redis.set("h:a", "text");
@@ -186,7 +187,7 @@ test("ioredis: commands that read some keys and write another", async (t) => {
   const { node, redis } = await startWithIoredis(t);
   await redis.set("a", "1", "EX", 100);
   t.deepEqual([await redis.copy("a", "b"), await redis.copy("a", "b")], [1, 0]);
-  t.true((await redis.ttl("b")) > 50);
+  t.true(...compared(await redis.ttl("b"), ">", 50));
   await redis.hset("h", "f", "1");
   t.is(await redis.rename("h", "g"), "OK");
   t.deepEqual([await redis.hgetall("g"), await redis.exists("h"), node.kv.get("g")?.rule], [{ f: "1" }, 0, "fields"]);
@@ -244,7 +245,7 @@ test("ioredis: a transaction reads its own writes and commits as one write", asy
   );
   t.regex(done![failed]![0]!.message, /^ERR value is not an integer/);
   t.deepEqual([await redis.get("a"), await redis.exists("b"), await redis.hget("h", "f")], ["7", 0, "1"]);
-  t.true((await redis.ttl("a")) > 50);
+  t.true(...compared(await redis.ttl("a"), ">", 50));
   t.deepEqual(seen, ["put a", "put h"]);
   t.is(node.kv.get("a")?.rule, "counter", "increments go on adding up with those of other nodes");
 });
@@ -324,7 +325,7 @@ test("two nodes: published messages reach the subscribers on both, in order", as
   t.deepEqual([await one.publish("news", "0"), await other.publish("news", "1")], [1, 1], "each counts its own");
   for (let i = 2; i < 300; i++) void one.publish("news", String(i));
   await until("all has come", () => received.one.length >= 300 && received.other.at(-1) === "news 299", nodes);
-  t.true(received.other.length <= 300 + tried);
+  t.true(...compared(received.other.length, "<=", 300 + tried));
   received.other = received.other.filter((line) => line !== "n-s ?");
   const sent = Array.from({ length: 300 }, (_, i) => `news ${i}`);
   for (const name of ["one", "other"] as const) {

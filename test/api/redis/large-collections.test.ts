@@ -8,6 +8,7 @@ import { Output } from "../../../lib/api/redis/output.ts";
 import { REPLY_ITEMS_MAX } from "../../../lib/core/interface/reply-budget.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { grpcClient } from "../grpc/support.ts";
+import { compared } from "../../support/explained.ts";
 
 const COUNT = REPLY_ITEMS_MAX + 10;
 const NAMES = Array.from({ length: COUNT }, (_, i) => `m${String(i).padStart(6, "0")}`);
@@ -109,7 +110,8 @@ test("a page of keys ends early if their values are large, and KEYS and FLUSHDB 
   t.teardown(() => client.disconnect());
   for (let i = 0; i < 20; i++) await client.set(`k${i}`, Buffer.alloc(1_000_000, 0xff));
   const [cursor, keys] = await client.scan(0, "COUNT", 1_000);
-  t.true(cursor !== "0" && keys.length < 20);
+  t.true(cursor !== "0");
+  t.true(...compared(keys.length, "<", 20));
   t.is((await client.keys("*")).length, 20);
   await client.flushdb();
   t.is(await client.dbsize(), 0);

@@ -9,6 +9,7 @@ import { send, sendRaw } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, secretFile, TOKEN_LINES, WRITE_TOKEN } from "../../support/secrets.ts";
+import { compared } from "../../support/explained.ts";
 
 const PING = "*1\r\n$4\r\nPING\r\n";
 const HTTP = "GET /ping HTTP/1.1\r\nhost: localhost\r\n";
@@ -215,7 +216,7 @@ test.serial("unread replies stop the node from reading more commands", async (t)
   await once(socket, "readable");
   // Each round trip gives the node turns in which it could run more of the commands.
   for (let i = 0; i < 20; i++) t.is((await sendRaw(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
-  t.true(process.memoryUsage().arrayBuffers - before < 100_000_000);
+  t.true(...compared(process.memoryUsage().arrayBuffers - before, "<", 100_000_000));
 });
 
 test.serial("a subscriber that does not read is disconnected, and the others get every message", async (t) => {

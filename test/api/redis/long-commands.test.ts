@@ -7,6 +7,7 @@ import { primaryStatus, startVoters } from "../../server/primary/support.ts";
 import { sendRaw } from "../../support/http.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { waitFor } from "../../support/wait.ts";
+import { compared } from "../../support/explained.ts";
 
 const NAMES = Array.from({ length: 20_000 }, (_, at) => `m${String(at).padStart(5, "0")}`);
 
@@ -77,7 +78,7 @@ test.serial("of a closed connection, the reads stop and the writes run", async (
   socket.write(`${"SINTERCARD 1 s\r\n".repeat(200)}SET late 1\r\n`, () => socket.destroy());
   const calls = async (): Promise<number> => Number(/cmdstat_sintercard:calls=(\d+)/.exec(await client.info("commandstats"))?.[1] ?? 0);
   await waitFor("the last write", async () => (await client.get("late")) === "1");
-  t.true((await calls()) < 10);
+  t.true(...compared(await calls(), "<", 10));
 });
 
 test.serial("a MULTI of 12,000 deletions runs through a follower, and the primary keeps its role", async (t) => {

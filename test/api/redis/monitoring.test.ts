@@ -3,6 +3,7 @@ import test from "ava";
 import { Redis } from "ioredis";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connectLines } from "./resp-client.ts";
+import { compared } from "../../support/explained.ts";
 
 test("INFO counts keys, expiries and commands", async (t) => {
   const send = await connectLines(t, (await startTestNode(t)).port);
@@ -65,7 +66,7 @@ test("HSCAN returns every field once, in pages, while others are deleted", async
     pages.push((page as string[]).filter((_, i) => i % 2 === 0));
     if (pages.length === 1) await redis.hdel("h", ...pages[0]!);
   }
-  t.true(pages.length >= 6);
+  t.true(...compared(pages.length, ">=", 6));
   t.deepEqual(pages.flat().sort(), names.sort());
 });
 

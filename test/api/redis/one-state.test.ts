@@ -30,6 +30,7 @@ import {
   type Request,
 } from "./one-state-model.ts";
 import { connectResp, type Resp } from "./resp-client.ts";
+import { compared } from "../../support/explained.ts";
 
 // This file needs its own process.
 STEP.items = 1;
@@ -210,7 +211,7 @@ for (const way of ["pushes", "repairs"]) {
     };
     const [found, rounds] = await during(call("SMISMEMBER", "s", ...NAMES.map((_, at) => `${FIELDS[at]}x`)), change);
     t.is(new Set(found).size, 1);
-    t.true(rounds > 1);
+    t.true(...compared(rounds, ">", 1));
   });
 }
 

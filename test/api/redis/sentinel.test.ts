@@ -14,6 +14,7 @@ import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } f
 import { temporaryFolder } from "../../support/teardown.ts";
 import { startRedisServer } from "./compare.ts";
 import { connectLines, connectResp, itemsOf, type Resp } from "./resp-client.ts";
+import { including } from "../../support/explained.ts";
 
 /** No node takes over because the machine is slow. The Sentinel notices changes of the followers at a tick. */
 const PRIMARY = { primary: "jobs", failoverMs: 60_000, timeoutMs: 60_000, createTicker: createCronTicker } satisfies Partial<ServeOptions>;
@@ -209,7 +210,7 @@ test.serial("no client can publish an event: directly, in a transaction, in a sc
   t.is(await sendToPlain("PUBLISH +switch-master forged"), ":0");
   await sendToPlain("PUBLISH news last");
   await until("the last message", () => received.includes("last"));
-  t.false(received.includes("forged"));
+  t.false(...including(received, "forged"));
 });
 
 test.serial("with tokens, TLS and ports for peers, clients get the ports for clients, and only a writer may fail over", async (t) => {
@@ -267,7 +268,7 @@ test.serial("the Sentinel port names the master's shared port and the others' Se
     itemsOf(await send("SENTINEL", word, "jobs")).map((one) => Number(fieldsOf(one)["port"]));
   await until("the other Sentinel port", async () => (await portsOf(own, "SENTINELS")).length > 0, nodes);
   t.deepEqual([await portsOf(own, "SENTINELS"), await portsOf(own, "REPLICAS")], [[other.sentinelPort], []]);
-  t.true((await portsOf(shared, "SENTINELS")).includes(other.port));
+  t.true(...including(await portsOf(shared, "SENTINELS"), other.port));
   t.like(fieldsOf(await own("SENTINEL", "MASTER", "jobs")), {
     port: String(nodes[0]!.port),
     "num-slaves": "0",

@@ -5,6 +5,7 @@ import { Keyv, type KeyvStoreAdapter } from "keyv";
 import { KeyvConcord } from "../../../lib/client/adapters/keyv.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
+import { compared } from "../../support/explained.ts";
 
 async function start(t: ExecutionContext) {
   const node = await startTestNode(t);
@@ -64,8 +65,8 @@ test("an expired value is gone for every client", async (t) => {
   await keyv.set("long", 1);
   await keyv.set("short", 1, 300);
   const [long, short] = [node.kv.get("keyv/keyv:long")!, node.kv.get("keyv/keyv:short")];
-  t.true(long.expiresAtMs > Date.now());
-  if (short !== undefined) t.true(short.expiresAtMs < long.expiresAtMs);
+  t.true(...compared(long.expiresAtMs, ">", Date.now()));
+  if (short !== undefined) t.true(...compared(short.expiresAtMs, "<", long.expiresAtMs));
   await sleep(310);
   t.is(await keyv.get("short"), undefined);
   t.is(node.kv.get("keyv/keyv:short"), undefined);

@@ -4,6 +4,7 @@ import { createStorage, restoreSnapshot, type Driver } from "unstorage";
 import { concordDriver } from "../../../lib/client/adapters/unstorage.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
+import { compared, including } from "../../support/explained.ts";
 
 async function start(t: ExecutionContext) {
   const node = await startTestNode(t);
@@ -92,10 +93,11 @@ test("JSON written by other clients, expiry, and watching", async (t) => {
   t.deepEqual(await storage.getItem("from:outside"), { x: [1] });
   await storage.setItem("short", "x", { ttl: 60 });
   const { ttl = 0 } = await storage.getMeta("short");
-  t.true(Number(ttl) > 0 && Number(ttl) <= 60);
+  t.true(...compared(Number(ttl), ">", 0));
+  t.true(...compared(Number(ttl), "<=", 60));
   await storage.removeItem("short");
   await until("all events have arrived", () => seen.some((line) => line === "remove short"));
-  t.true(seen.includes("update from:outside"));
+  t.true(...including(seen, "update from:outside"));
   await unwatch();
 });
 

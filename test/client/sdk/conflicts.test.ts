@@ -2,6 +2,7 @@
 import test from "ava";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect, createClient } from "../../support/patience.ts";
+import { compared } from "../../support/explained.ts";
 
 test("conflicts can be listed, read and resolved, and later writes survive", async (t) => {
   const store = connect((await startTestNode(t, { name: "n1" })).url);
@@ -59,7 +60,7 @@ test("under the siblings policy, a read returns the latest value and the sibling
   await store.put("a", Uint8Array.of(1), { token, ttlMs: 60_000, contentType: "image/png" });
   const found = await store.read("a");
   t.like(found, { value: Uint8Array.of(1), contentType: "image/png", siblings: 2 });
-  t.true((found?.expiresInMs ?? 0) > 0);
+  t.true(...compared(found?.expiresInMs ?? 0, ">", 0));
   const client = createClient({ node: url });
   t.like(await client.read("a"), { text: '"AQ=="', contentType: "image/png", encoding: "base64" }, "on the command line too");
   client.close();

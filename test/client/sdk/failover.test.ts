@@ -8,6 +8,7 @@ import { startWithPrimary } from "../../server/primary/support.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { CLOSED_URL, OTHER_CLOSED_URL, problem, startStub } from "./support.ts";
+import { everyOf } from "../../support/explained.ts";
 
 /** Wraps a request handler and counts its requests. */
 const counting = (counts: { requests: number }, listener: RequestListener): RequestListener => {
@@ -192,7 +193,7 @@ test("an error of fetch that is not the network's passes unchanged, and no other
   await t.throwsAsync(store.get("k"), { is: signal });
   await t.throwsAsync(store.put("k", 1), { is: signal });
   await t.throwsAsync(store.watch({ prefix: "" }).opened, { is: signal });
-  t.true(asked.every((url) => url.startsWith(CLOSED_URL)));
+  t.true(...everyOf(asked, (url) => url.startsWith(CLOSED_URL)));
 });
 
 test("a write fails over after Deno's error for a refused connection, but not after that for a broken one", async (t) => {

@@ -5,6 +5,7 @@
 import test from "ava";
 import ts from "typescript";
 import { importsOf, parse, staticImportsOf, visit } from "../../tidy/source.ts";
+import { compared, including } from "../../support/explained.ts";
 
 /** Globals that exist in Node.js but not in browsers. */
 const OF_NODE = new Set(["Buffer", "process", "global", "require", "setImmediate", "clearImmediate", "__dirname", "__filename"]);
@@ -27,15 +28,15 @@ function globalsIn(path: string): string[] {
 
 test("the client's modules import only each other, and use no Node.js globals", (t) => {
   const graph = graphOf("lib/client/sdk/connect.ts");
-  t.true(graph.length > 8);
+  t.true(...compared(graph.length, ">", 8));
   const foreign = graph.filter((path) => !path.startsWith("lib/"));
   t.deepEqual(foreign, []);
   t.deepEqual(graph.flatMap(globalsIn), []);
 });
 
 test("the check detects Node.js imports and globals", (t) => {
-  t.true(graphOf("lib/client/sdk/client.ts").includes("node:http"));
-  t.true(globalsIn("cmd/main.ts").includes("cmd/main.ts: process"));
+  t.true(...including(graphOf("lib/client/sdk/client.ts"), "node:http"));
+  t.true(...including(globalsIn("cmd/main.ts"), "cmd/main.ts: process"));
 });
 
 test("a default node and `up` load only the settings and refusals of the ring, etcd, MQTT and forwarding", (t) => {

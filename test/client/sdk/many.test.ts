@@ -2,6 +2,7 @@
 import test, { type ExecutionContext } from "ava";
 import { startTestNode } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 /** A client that counts its total and concurrent requests. */
 async function start(t: ExecutionContext) {
@@ -33,7 +34,7 @@ test("a thousand concurrent reads are coalesced into a few requests", async (t) 
   await node.kv.write([{ key: "k7", value: Buffer.from("8"), beside: true }]);
   const all = await Promise.all([...keys, "none"].map((key) => store.read(key)));
   t.true(seen.requests.length <= 20, `${seen.requests.length} requests`);
-  t.true(seen.most <= 8);
+  t.true(...compared(seen.most, "<=", 8));
   for (const i of [0, 7, 555, 990, 999]) t.deepEqual(all[i], await store.read(keys[i]!), "the same as a separate read");
   t.is(all[1_000], undefined);
   t.deepEqual(
@@ -51,7 +52,7 @@ test("hundreds of concurrent writes use few connections, and an aborted call doe
   aborting.abort(new Error("enough"));
   await gone;
   await Promise.all(puts);
-  t.true(seen.most <= 8);
+  t.true(...compared(seen.most, "<=", 8));
   t.is(node.kv.status().keys, 300);
 });
 
@@ -60,7 +61,7 @@ test("getMany, putMany and deleteMany work across several requests, and deleteMa
   const entries = Array.from({ length: 2_500 }, (_, i) => ({ key: `a/${i}`, value: { i }, ttlMs: 60_000 }));
   const results = await store.putMany([...entries, { key: ".", value: new Uint8Array([1, 2]) }]);
   t.deepEqual([results.length, seen.requests.length], [2_501, 3]);
-  t.true(node.kv.get("a/2499")!.expiresInMs! > 0);
+  t.true(...compared(node.kv.get("a/2499")!.expiresInMs!, ">", 0));
   const values = await store.getMany(["a/2", "none", ".", "a/2", ...entries.map(({ key }) => key)]);
   t.deepEqual(values.slice(0, 5), [{ i: 2 }, undefined, new Uint8Array([1, 2]), { i: 2 }, { i: 0 }]);
   t.is(values.length, 2_504);
@@ -72,7 +73,7 @@ test("getMany, putMany and deleteMany work across several requests, and deleteMa
   const large = Array.from({ length: 9 }, (_, i) => ({ key: `l${i}`, value: new Uint8Array(900_000).fill(i) }));
   await store.putMany(large);
   const back = await store.getMany<Uint8Array>(large.map(({ key }) => key));
-  t.true(back.every((bytes, i) => Buffer.compare(bytes!, large[i]!.value) === 0));
+  t.true(...everyOf(back, (bytes, i) => Buffer.compare(bytes!, large[i]!.value) === 0));
 });
 
 test("keys that cannot appear in a URL can be read, written and deleted", async (t) => {
@@ -84,7 +85,7 @@ test("keys that cannot appear in a URL can be read, written and deleted", async 
     t.is((await store.put(key, 2, { ifMatch: etag })).copies, 1);
     t.is((await store.increment(key, 3)).value, 5);
     t.true(await store.touch(key, 60_000));
-    t.true((await store.read(key))!.expiresInMs! > 0);
+    t.true(...compared((await store.read(key))!.expiresInMs!, ">", 0));
     t.true(await store.delete(key));
     t.false(await store.delete(key));
   }
@@ -94,7 +95,7 @@ test("increment and touch accept a time to live and a condition, and a batch can
   const { node, store } = await start(t);
   await store.increment("n", 1, { ttlMs: 60_000 });
   await store.increment("n");
-  t.true(node.kv.get("n")!.expiresInMs! <= 60_000);
+  t.true(...compared(node.kv.get("n")!.expiresInMs!, "<=", 60_000));
   await t.throwsAsync(store.increment("n", 1, { ifAbsent: true }), { code: "condition-failed" });
   await t.throwsAsync(store.touch("n", undefined, { ifMatch: '"other"' }), { code: "condition-failed" });
   t.true(await store.touch("n", undefined, { ifMatch: (await store.read("n"))!.etag }));

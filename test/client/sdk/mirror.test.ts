@@ -4,6 +4,7 @@ import { ClientError, type Mirror } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { CLOSED_URL } from "./support.ts";
+import { compared } from "../../support/explained.ts";
 
 function shown(mirror: Mirror<unknown>): Record<string, unknown> {
   return Object.fromEntries([...mirror].sort());
@@ -34,7 +35,7 @@ test("a mirror loads the existing keys and follows changes", async (t) => {
   const each: unknown[] = [];
   mirror.forEach((value, key, map) => each.push([key, value, map === mirror]));
   t.deepEqual(each[0], ["flag/b", { on: 1 }, true]);
-  t.true(calls > 0);
+  t.true(...compared(calls, ">", 0));
   stop();
   calls = 0;
   await store.put("flag/b", 2);

@@ -3,6 +3,7 @@ import test from "ava";
 import { ClientError, type Connection } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
+import { everyOf } from "../../support/explained.ts";
 
 const JSON_HEADERS = { "content-type": "application/json" };
 
@@ -15,7 +16,7 @@ test("concurrent updates on one node all survive, even for a new key", async (t)
   const node = await startTestNode(t, { merge: MERGE });
   const store = connect(node.url);
   const names = Array.from({ length: 20 }, (_, i) => `item ${i}`);
-  t.true((await Promise.all(names.map((name) => store.add("list/a", [name])))).every(Boolean));
+  t.true(...everyOf(await Promise.all(names.map((name) => store.add("list/a", [name]))), Boolean));
   t.deepEqual(((await store.get("list/a")) as string[]).sort(), [...names].sort());
   await Promise.all([...names.slice(1).map((name) => store.remove("list/a", [name])), store.add("list/a", ["new"])]);
   t.deepEqual(((await store.get("list/a")) as string[]).sort(), ["item 0", "new"]);

@@ -5,6 +5,7 @@ import type { KvRangeOptions } from "../../../lib/core/interface/kv.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
+import { compared } from "../../support/explained.ts";
 
 const text = fc.array(fc.constantFrom("a", "b", "/", "é", "\u{1f642}"), { minLength: 1, maxLength: 5 }).map((parts) => parts.join(""));
 const maybe = <T>(of: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> => fc.option(of, { nil: undefined });
@@ -58,7 +59,7 @@ test("pages contain every key and folder once and in order, for any options", as
           let pages = 0;
           do {
             const page = kv.list(after === undefined ? query : { ...query, after });
-            t.true(page.entries.length + (page.folders?.length ?? 0) <= query.limit);
+            t.true(...compared(page.entries.length + (page.folders?.length ?? 0), "<=", query.limit));
             t.is(page.folders === undefined, query.separator === undefined);
             found.push(...page.entries.map(({ key }) => `key ${key}`));
             foldersInOrder.push(...(page.folders ?? []).map((folder) => `folder ${folder}`));

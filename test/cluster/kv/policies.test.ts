@@ -4,6 +4,7 @@ import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import { ENTRY_BYTES_MAX } from "../../../lib/core/store/capacity.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
+import { everyOf, including, someOf } from "../../support/explained.ts";
 
 const put = (key: string, value: unknown, more: Partial<KvOperation> = {}): KvOperation => ({
   key,
@@ -114,7 +115,7 @@ test("fields, max, min and siblings apply to reads, listings and watchers", asyn
       ["all:", "config:", "high:", "low:"],
     );
   }
-  t.true(seen.some((value) => JSON.stringify(value) === '{"size":1,"colour":2}'));
+  t.true(...someOf(seen, (value) => JSON.stringify(value) === '{"size":1,"colour":2}'));
 });
 
 test("equal values are not a conflict, and a write that has seen all siblings resolves one", async (t) => {
@@ -218,8 +219,8 @@ test("values of different kinds do not merge, and the internal format is never s
   await meet("cart:");
   for (const node of [a, b]) {
     const values = [node.kv.get("cart:")!, ...node.kv.siblings("cart:")];
-    t.true(values.every(({ contentType }) => contentType === ""));
-    t.true(["[1]", '"text"'].includes(Buffer.from(values[0]!.value).toString()));
+    t.true(...everyOf(values, ({ contentType }) => contentType === ""));
+    t.true(...including(["[1]", '"text"'], Buffer.from(values[0]!.value).toString()));
   }
   const token = a.kv.get("cart:")!.token;
   await a.kv.write([put("cart:", [2], { token })]);

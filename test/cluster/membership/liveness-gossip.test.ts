@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { LivenessGossip } from "../../../lib/cluster/membership/liveness-gossip.ts";
 import { neighboursOf, PING_ALL_MAX } from "../../../lib/cluster/membership/neighbours.ts";
 import { holds } from "../../support/property.ts";
+import { everyOf } from "../../support/explained.ts";
 
 const IDS = ["a", "b", "c"];
 const SILENT_MS = 60_000;
@@ -54,7 +55,7 @@ test("in a small cluster all members are neighbours; in a large one a few are, a
   for (const count of [17, 100, 200]) {
     const ids = idsOf(count);
     const near = new Map(ids.map((id) => [id, neighboursOf(id, ids)!]));
-    t.true([...near.values()].every(({ pinged }) => pinged.size === Math.ceil(Math.log2(count)) && !pinged.has("")));
+    t.true(...everyOf([...near.values()], ({ pinged }) => pinged.size === Math.ceil(Math.log2(count)) && !pinged.has("")));
     for (const [id, { pinged, all }] of near) for (const other of pinged) t.true(all.has(other) && near.get(other)!.all.has(id));
     let reached = new Set(["0000"]);
     let steps = 0;

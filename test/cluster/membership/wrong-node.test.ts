@@ -3,6 +3,7 @@ import test from "ava";
 import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
 import { type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 import { DrivenSite } from "../../support/driven-site.ts";
+import { including } from "../../support/explained.ts";
 
 const statesIn = ({ members }: Remembered): string[] => members.map(({ name, belongs }) => `${name} ${belongs}`).sort();
 
@@ -76,12 +77,12 @@ for (const [what, options] of Object.entries(OTHERS))
     site.names = { b: "x" };
     await site.start("x", options);
     await site.run(60);
-    t.true(site.members("a").includes("b down"));
-    t.true(statesIn(site.replica("a").members.remembered).includes("b here"));
+    t.true(...including(site.members("a"), "b down"));
+    t.true(...including(statesIn(site.replica("a").members.remembered), "b here"));
     site.nodes.set("b", b);
     site.names = {};
     await site.run(11);
-    t.true(site.members("a").includes("b up"));
+    t.true(...including(site.members("a"), "b up"));
   });
 
 test("two clusters whose names lead into each other do not merge", async (t) => {
@@ -101,7 +102,7 @@ for (const address of ["b", "http://localhost:8001"])
     const site = await DrivenSite.of(["a", "b"]);
     await site.restart("b", { id: undefined, remembered: undefined, address });
     await site.run(11);
-    t.true(site.members("a").includes("b' up"));
+    t.true(...including(site.members("a"), "b' up"));
     t.deepEqual(statesIn(site.replica("a").members.remembered), ["b replaced", "b' here"]);
   });
 

@@ -21,6 +21,7 @@ import {
 } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { START_MS } from "../../support/deterministic.ts";
+import { everyOf } from "../../support/explained.ts";
 
 const put = (key: string, text = "1"): Operation => ({ key, write: json(text) });
 
@@ -126,7 +127,7 @@ test("a batch holds a limited number of inputs; the rest wait for the next", asy
   await held.storage.release();
   t.is(entriesOf(held.storage.batches[2]!).length, 5);
   await held.storage.release();
-  t.true(results.every(({ value }) => value?.ok));
+  t.true(...everyOf(results, ({ value }) => value?.ok));
   t.like(held.node.backlog, { inbox: 0, writes: 0 });
 });
 
@@ -201,7 +202,7 @@ test("an exception in a step stops the node like a storage failure", async (t) =
     },
   };
   const results = await Promise.all([held.node.write([broken], 1), held.node.write([put("l")], 1)]);
-  t.true(results.every((result) => !result.ok));
+  t.true(...everyOf(results, (result) => !result.ok));
   t.deepEqual(
     held.failures.map(({ message }) => message),
     ["broken invariant: as planned"],

@@ -9,6 +9,7 @@ import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 import { longTest } from "../../support/long.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
+import { compared, including, someOf } from "../../support/explained.ts";
 
 const PRIMARY = { name: "mymaster", failoverMs: 3_000 };
 
@@ -102,7 +103,7 @@ test("one node takes the role, its replies have a second copy, and the others re
   const { first, others } = await startCluster(["a", "b", "c"]);
   t.is(others.length, 2);
   await put(first, "k");
-  t.true(others.some(({ kv }) => kv.get("k") !== undefined));
+  t.true(...someOf(others, ({ kv }) => kv.get("k") !== undefined));
   t.like(statusOf(first), { role: "primary", term: 1, hasSecondCopy: true, copies: others.map(nameOf) });
   t.like(statusOf(others[0]!), { role: "follower", primary: { name: nameOf(first) }, hasSecondCopy: true });
   t.is(first.node.primary!.confirmed(1), undefined);
@@ -121,7 +122,7 @@ test("a handover goes to the named member, with the writes that were under way",
   t.deepEqual(cluster.serving.map(nameOf), [nameOf(next)]);
   t.not(next.kv.get("k"), undefined);
   t.is(first.node.primary!.confirmed(1), undefined);
-  t.true(first.events.some((event) => event.kind === "primary-changed" && event.why === "handover"));
+  t.true(...someOf(first.events, (event) => event.kind === "primary-changed" && event.why === "handover"));
 });
 
 test("a handover to a member that is down fails at once, and nodes that all stop do not wait for each other", async (t) => {
@@ -139,7 +140,7 @@ test("a refused connection ends the claim at once, and the survivor says that it
   cluster.kill(first);
   await cluster.pass(500);
   t.like(statusOf(others[0]!), { role: "primary", term: 2, hasSecondCopy: false });
-  t.true(others[0]!.events.some(({ kind }) => kind === "primary-alone"));
+  t.true(...someOf(others[0]!.events, ({ kind }) => kind === "primary-alone"));
   t.not(others[0]!.kv.get("k"), undefined);
   await t.notThrowsAsync(put(others[0]!, "more"));
 });
@@ -163,7 +164,7 @@ test("after a split the side with more followers keeps the role, has the other's
   t.not(first.kv.get("there"), undefined);
   const [split] = statusOf(first).splits;
   t.like(split, { kept: nameOf(first), yielded: nameOf(apart) });
-  t.true(split!.untilMs > split!.fromMs);
+  t.true(...compared(split!.untilMs, ">", split!.fromMs));
   for (const other of others) t.deepEqual(statusOf(other).splits, [split]);
 });
 
@@ -191,7 +192,7 @@ test("members without the option get no heartbeats, keep replicating, and are na
   await put(first, "k");
   await cluster.pass(500);
   for (const { kv } of cluster.nodes.values()) t.true(kv.get("k") !== undefined && kv.get("outside") !== undefined);
-  t.false(a.sent.some(({ to, message }) => to === "b" && message.kind === "heartbeat"));
+  t.false(...someOf(a.sent, ({ to, message }) => to === "b" && message.kind === "heartbeat"));
 });
 
 test("only the primary removes expired keys, also those that its predecessor wrote", async (t) => {
@@ -201,7 +202,7 @@ test("only the primary removes expired keys, also those that its predecessor wro
   await put(first, "k", 2_000);
   await first.node.primary!.handOver();
   await cluster.pass(20_000);
-  t.false(first.events.some(({ kind }) => kind === "swept"));
+  t.false(...someOf(first.events, ({ kind }) => kind === "swept"));
   for (const { node } of [first, ...others]) t.is(node.replica.store.count, 0);
 });
 
@@ -223,7 +224,7 @@ longTest("a primary that dies during a large deletion finishes it as a follower,
   await add(cluster.serving[0]!, ["m999", "new"]);
   const again = await cluster.start(nameOf(first), { storage: first.storage });
   await cluster.pass(20_000);
-  t.true(cluster.followers.includes(again));
+  t.true(...including(cluster.followers, again));
   t.deepEqual(
     [...cluster.nodes.values()].map(({ kv }) => kv.get("s")?.collection?.count),
     [2, 2, 2],
@@ -257,7 +258,7 @@ test("a candidate that cannot store what a peer holds serves all the same, and w
   await returned.node.primary!.retire();
   await cluster.pass(5_000);
   t.deepEqual(cluster.serving.map(nameOf), ["b"]);
-  t.true(candidate.events.some((event) => event.kind === "primary-incomplete" && /disk is full/.test(event.why)));
+  t.true(...someOf(candidate.events, (event) => event.kind === "primary-incomplete" && /disk is full/.test(event.why)));
 });
 
 for (const when of ["before", "after"]) {
@@ -287,7 +288,7 @@ test("a node that starts beside a slow primary waits for it, and never serves it
   cluster.slow = { name: "b", delayMs: 2_000 };
   const { events, node } = await cluster.start("b");
   await cluster.pass(12_000);
-  t.false(events.some((event) => event.kind === "primary-changed" && event.primary.isSelf));
+  t.false(...someOf(events, (event) => event.kind === "primary-changed" && event.primary.isSelf));
   t.is(node.primary!.current?.name, "a");
 });
 
@@ -347,7 +348,7 @@ test("a primary whose answers come later and later is not taken for dead", async
     cluster.slow = { name: nameOf(first), delayMs };
     await cluster.pass(1_000);
   }
-  t.false(troubleIn(cluster).includes("primary-lost"));
+  t.false(...including(troubleIn(cluster), "primary-lost"));
   t.deepEqual(
     [...cluster.nodes.values()].map((one) => statusOf(one).term),
     [1, 1, 1],
@@ -403,7 +404,7 @@ test("a write that takes longer than the failover time keeps the role, and is ne
     first.node.tick("wake");
     for (let times = 0; times < 4; times++) await step();
   }
-  t.true(passedMs > PRIMARY.failoverMs);
+  t.true(...compared(passedMs, ">", PRIMARY.failoverMs));
   for (let times = 0; times < 10; times++) await step();
   await Promise.all([write, later]);
   t.deepEqual([String(first.kv.get("k0")!.value), first.kv.status().keys], ["2", LARGE.length]);
@@ -422,7 +423,7 @@ test("a takeover does not wait until a lagging follower has caught up", async (t
   const back = await cluster.start(nameOf(lagging), { answerBytesMax: 20_000 });
   await cluster.pass(8_000);
   t.deepEqual(cluster.serving.map(nameOf), [nameOf(current)]);
-  t.true(back.kv.status().keys < LARGE.length);
+  t.true(...compared(back.kv.status().keys, "<", LARGE.length));
 });
 
 /** Stops the primaries one after another. Returns their names in that order, and a function that starts one on its saved state. */

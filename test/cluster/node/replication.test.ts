@@ -5,6 +5,7 @@ import type { Message } from "../../../lib/core/wire/message.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type TestReplicaOptions } from "../../support/driven-nodes.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 /** Pushes stay in `held` until the test delivers them. */
 function createHoldingNetwork() {
@@ -127,7 +128,7 @@ test("no repair runs while pushes explain the difference, until the digests are 
   t.is(repairs(), 0);
   clock.advance(POSTPONED_MS_MAX);
   for (let n = 0; n < 3; n++) await round();
-  t.true(repairs() > 0);
+  t.true(...compared(repairs(), ">", 0));
 });
 
 test("a write that no push carries is repaired within three pings, also under load", async (t) => {
@@ -135,5 +136,5 @@ test("a write that no push carries is repaired within three pings, also under lo
   for (let n = 0; n < 3; n++) await round();
   await nodes[2].kv.write([{ key: "unpushed", value: Buffer.from("1") }], { local: true });
   for (let n = 0; n < 3; n++) await round();
-  t.true(nodes.every(({ kv }) => kv.get("unpushed") !== undefined));
+  t.true(...everyOf(nodes, ({ kv }) => kv.get("unpushed") !== undefined));
 });

@@ -5,6 +5,7 @@ import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { WAIT_MS } from "../../../lib/core/wire/transport.ts";
 import { ReversePolling } from "../../../lib/cluster/node/reverse-poll.ts";
 import { at } from "../../support/deterministic.ts";
+import { compared, including } from "../../support/explained.ts";
 
 const LINK_MS = 10;
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
@@ -176,7 +177,8 @@ test("nodes that can connect to each other never poll", (t) => {
   const [a, b] = [town.addHost("a"), town.addHost("b")];
   a.ping("b");
   town.pass(60_000);
-  t.true(a.up.has("b") && b.up.has("a"));
+  t.true(a.up.has("b"));
+  t.true(b.up.has("a"));
   t.is(town.made, 0);
 });
 
@@ -190,11 +192,11 @@ test("an idle poller keeps one request open, for less than a proxy's timeout", (
       home.ping("office");
       office.ping("home");
     }
-    t.true(town.waiting <= 1);
+    t.true(...compared(town.waiting, "<=", 1));
   }
   t.true(town.made - before <= 80_000 / WAIT_MS + 9, `${town.made - before} visits`);
-  t.true(WAIT_MS < 10_000);
-  t.false(office.received.includes("home is not reached"));
+  t.true(...compared(WAIT_MS, "<", 10_000));
+  t.false(...including(office.received, "home is not reached"));
 });
 
 test("a poller that stops becomes unreachable, and is reachable again when it resumes", (t) => {
@@ -258,7 +260,7 @@ test("another node at the poller's address is not mistaken for the poller", (t) 
   office.ping("home");
   town.pass(100);
   t.is(office.received.filter((line) => line === "pong of home").length, 1, "only the pong that came through the poll");
-  t.true(home.received.includes("ping of office"));
+  t.true(...including(home.received, "ping of office"));
   t.is(office.reversePolling.sideOf("home"), "peer");
 });
 

@@ -5,6 +5,7 @@ import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
+import { compared } from "../../support/explained.ts";
 
 const INCREMENT = { key: "count", value: undefined, increment: 1 };
 const ONE_BYTE = { key: "k", value: Buffer.from("1") };
@@ -52,7 +53,7 @@ test("a peer that lacks the omitted shares gets the whole counter, before the wr
   const { a, b } = await agedPair(10);
   await b.kv.write([{ key: "count", value: undefined }], { local: true });
   const [delta, full, ...more] = await pushesOf(a, INCREMENT);
-  t.true(full! > delta! + 200);
+  t.true(...compared(full!, ">", delta! + 200));
   t.deepEqual(more, []);
   t.is(countAt(b), 23);
 });
@@ -62,6 +63,6 @@ test("a peer that has not announced deltas gets the whole counter at once", asyn
   const [delta] = await pushesOf(a, INCREMENT);
   a.node.replica.membership.find("b")!.takesDeltas = false;
   const [full, ...more] = await pushesOf(a, INCREMENT);
-  t.true(full! > delta! + 200);
+  t.true(...compared(full!, ">", delta! + 200));
   t.deepEqual([more, countAt(b)], [[], 24]);
 });

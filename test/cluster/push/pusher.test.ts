@@ -10,6 +10,7 @@ import { Pusher } from "../../../lib/cluster/push/pusher.ts";
 import { at } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { json, openTestStore } from "../../support/stores.ts";
+import { compared } from "../../support/explained.ts";
 
 const { copiesTimeoutMs, pushTimeoutMs } = REPLICA_DEFAULTS;
 
@@ -214,7 +215,7 @@ test("under any loss, delay and duplication, a follower without a gap holds a pr
       }
     }),
   );
-  t.true(advances > 0);
+  t.true(...compared(advances, ">", 0));
 });
 
 const wakes = (outputs: readonly Output[]): number[] => outputs.flatMap((one) => (one.type === "wake" ? [one.afterMs] : []));

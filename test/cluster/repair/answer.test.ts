@@ -21,6 +21,7 @@ import { holdsAsync } from "../../support/property.ts";
 import { dots, json, liveDots, openTestStore } from "../../support/stores.ts";
 import { World } from "../../support/world.ts";
 import { answerRequest } from "../../support/repair-answer.ts";
+import { everyOf } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -157,7 +158,7 @@ test("a page fits in a frame even if many deleted keys were rewritten with large
   const pages = pagesOf(store, new Context(), ANSWER_BYTES);
   const sizes = pages.map((page) => encodeFrame(page).length);
   t.true(Math.max(...sizes) < ANSWER_BYTES + 120_000, `${Math.max(...sizes)} bytes`);
-  t.true(pages.every((page) => decodeFrame(encodeFrame(page)).ok));
+  t.true(...everyOf(pages, (page) => decodeFrame(encodeFrame(page)).ok));
   t.is(new Set(pages.flatMap(({ entries }) => entries.map(({ key }) => key))).size, keys.length);
 });
 
@@ -187,7 +188,7 @@ test("a page ends at the work limit even if it has no live entries", async (t) =
   store.joinContext(gaps);
   const pages = pagesOf(store, new Context(), ANSWER_BYTES);
   t.true(pages.length > 3 && pages.length < 8, `${pages.length} pages`);
-  t.true(pages.every(({ entries }) => entries.length === 0));
+  t.true(...everyOf(pages, ({ entries }) => entries.length === 0));
   t.true(
     pages.slice(0, -1).every(({ context }) => context.gained.exceptionCount <= 64),
     "and its context is a small lower bound",

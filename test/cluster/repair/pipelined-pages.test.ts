@@ -14,6 +14,7 @@ import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd } from "../../support/world.ts";
+import { compared } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -48,7 +49,7 @@ test("a large page is merged in slices, and the next page is requested before th
     const before = merged.length;
     t.is(a.context.covers(b.context), merged.length === 1500);
     result = pull.advance(merged);
-    t.true(merged.length - before <= SLICE_ENTRIES_MAX);
+    t.true(...compared(merged.length - before, "<=", SLICE_ENTRIES_MAX));
   }
   t.is(result, "joined");
   t.deepEqual(

@@ -14,6 +14,7 @@ import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf, textsOf, type TestStoreOptions } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd, SMALL_PAGES } from "../../support/world.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const FORGETFUL = { recentDeletionsMax: 0 };
@@ -67,8 +68,9 @@ test("rule 4: until verification, the context gains only the dots of merged entr
     if (result === undefined) t.true(a.context.equals(merged), `after step ${steps}`);
   }
   t.is(result, "joined");
-  t.true(pull.counts.requests > 5);
-  t.true(a.context.equals(b.context) && !merged.equals(b.context));
+  t.true(...compared(pull.counts.requests, ">", 5));
+  t.true(a.context.equals(b.context));
+  t.true(!merged.equals(b.context));
 });
 
 test("rule 4: an interrupted pull joins no context and loses nothing that the peer still holds", async (t) => {
@@ -110,7 +112,7 @@ test("duplicate requests and responses are harmless", async (t) => {
   pull.onAnswer(first, NOW, []);
   const merged: MergeOutcome[] = [];
   pull.onAnswer(again, NOW, merged);
-  t.true(merged.every(({ before, after }) => before === after));
+  t.true(...everyOf(merged, ({ before, after }) => before === after));
   t.is(run(pull, b), "joined");
   t.deepEqual(stateOf(a), stateOf(b));
 });
@@ -288,7 +290,8 @@ test("one dot with different contents is reported, each side keeps its own, and 
   const digest = contentHash(DEFAULT_DIGEST_KEY, "k", "", Buffer.from("2"));
   const broken = (await openTestStore("broken")).store;
   broken.merge({ key: "k", record: encodeSiblings([{ ...sibling!, value: Buffer.from("2"), digest }]), gone: [] }, a.context, NOW);
-  t.true(broken.dotRoot.equals(b.dotRoot) && !broken.root.equals(b.root));
+  t.true(broken.dotRoot.equals(b.dotRoot));
+  t.true(!broken.root.equals(b.root));
   broken.put("l", json("3"), NOW);
   const before = textsOf(b, "k");
   const pull = new Pull(b, "full", PULL_OPTIONS, true);

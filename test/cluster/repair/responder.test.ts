@@ -8,6 +8,7 @@ import { RepairAnswers } from "../../../lib/cluster/repair/responder.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS } from "../../support/world.ts";
+import { compared } from "../../support/explained.ts";
 
 const KEYS = 30;
 
@@ -52,7 +53,9 @@ test("the fifth concurrent request gets a single-step response", async (t) => {
   const first = [1, 2, 3, 4].map(requestOf);
   for (const request of first) t.is(answers.step(request), undefined);
   const fifth = answers.step(requestOf(5)) as RepairAnswer;
-  t.true(fifth.more && fifth.entries.length > 0 && fifth.entries.length <= 10);
+  t.true(fifth.more);
+  t.true(...compared(fifth.entries.length, ">", 0));
+  t.true(...compared(fifth.entries.length, "<=", 10));
   for (const request of first) t.is(finished(answers, request).entries.length, KEYS);
   t.is(answers.step(requestOf(6)), undefined, "a multi-step slot is free again");
 });

@@ -3,6 +3,7 @@ import test from "ava";
 import { Folding, SketchMapping, SKETCH_CELLS_MAX } from "../../../lib/cluster/repair/sketch-mapping.ts";
 import { CELL_WORDS, peel, Peeling } from "../../../lib/cluster/repair/sketch-peel.ts";
 import { createDice, randomDifference, randomDots, sortedDots, type Halves } from "./sketch-trials.ts";
+import { compared } from "../../support/explained.ts";
 
 const key = Uint32Array.of(5, 6, 7, 8);
 
@@ -49,7 +50,7 @@ test("a dot in a cell that it does not map to is not decoded", (t) => {
       if (mapping.placed !== 1) return t.fail(`${mapping.placed} hashes`);
     }
   }
-  t.true(mapping.placed > 0);
+  t.true(...compared(mapping.placed, ">", 0));
 });
 
 test("a table in which every cell looks pure fails after linear work", (t) => {

@@ -15,6 +15,7 @@ import {
 } from "../../../lib/cluster/repair/sketch.ts";
 import { longTestIf } from "../../support/long.ts";
 import { cellsNeeded, createDice, randomDifference, randomDots, sorted, sortedDots, statistics, type Halves } from "./sketch-trials.ts";
+import { compared } from "../../support/explained.ts";
 
 const key = Uint32Array.of(0x01234567, 0x89abcdef, 0xfedcba98, 0x76543210);
 
@@ -39,7 +40,7 @@ for (const { dots, trials, mean, p99 } of needs) {
       const needed = statistics(Array.from({ length: trials }, (_, seed) => cellsNeeded(seed, dots)));
       t.true(needed.mean / dots <= mean, `mean ${needed.mean / dots}`);
       t.true(needed.p99 / dots <= p99, `p99 ${needed.p99 / dots}`);
-      t.true(needed.p50 <= cellsFor(dots));
+      t.true(...compared(needed.p50, "<=", cellsFor(dots)));
     },
   );
 }

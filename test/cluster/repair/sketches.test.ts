@@ -16,6 +16,7 @@ import { START_MS } from "../../support/deterministic.ts";
 import { damage, json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 import { answerRequest } from "../../support/repair-answer.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const LARGE = 20_500;
@@ -94,7 +95,8 @@ test("the sketch tracks every write, overwrite and deletion, and equals one buil
   fill(store, "k", 200);
   fill(store, "k", 100);
   for (let n = 50; n < 150; n++) store.remove(`k${n}`, undefined, NOW);
-  t.true(same(early, new Sketches(store), 96) && same(early, new Sketches(store), 5000));
+  t.true(same(early, new Sketches(store), 96));
+  t.true(same(early, new Sketches(store), 5000));
 });
 
 test("the sketch is built only after an empty store is filled, even if a check started earlier", async (t) => {
@@ -126,7 +128,8 @@ test("a large store is scanned in slices, and writes behind or ahead of the scan
   }
   const again = new Sketches(store);
   while (!again.isReady) again.step();
-  t.true(same(sketches, again, 4096) && same(sketches, again, 30_000));
+  t.true(same(sketches, again, 4096));
+  t.true(same(sketches, again, 30_000));
 });
 
 // A context that lacks some deletions.
@@ -169,7 +172,7 @@ test("no sketch is sent if the peer remembers its deletions or none were missed"
   const { counts, overhead } = repair(a, b);
   t.like(counts, { kind: "delta", requests: 1 });
   t.true(overhead < 200, `${overhead} bytes`);
-  t.true(repair(a, b).overhead < 200);
+  t.true(...compared(repair(a, b).overhead, "<", 200));
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
@@ -211,7 +214,7 @@ for (const changed of [1, 500])
   test(`a rebuilt context and ${changed} keys that were written again: one request, and 2 bytes per gap`, async (t) => {
     const [a, b] = await createRebuilt(3000);
     const gaps = a.context.exceptionCount;
-    t.true(gaps > 500);
+    t.true(...compared(gaps, ">", 500));
     for (let n = 0; n < changed; n++) b.put(`k${5 * n}`, json('"changed"'), NOW);
     const { result, counts, overhead } = repair(a, b);
     t.like({ result, ...counts }, { result: "joined", kind: "delta", differences: 2 * changed, requests: 1, entriesIn: changed });
@@ -254,7 +257,9 @@ test("an older node's sketch is answered with what to drop, a page of entries, a
   fill(b, "new", 500);
   a.put("mine", json("1"), NOW);
   const { found, entries, more } = askWithSketch(a, b, 4_000, 100);
-  t.true(more && entries.length > 0 && entries.every(({ key }) => key.startsWith("new")));
+  t.true(more);
+  t.true(...compared(entries.length, ">", 0));
+  t.true(...everyOf(entries, ({ key }) => key.startsWith("new")));
   t.is(entries.length + found!.missing.dotCount(), 500);
   t.true(found!.drops.equals(Context.of(deleted)));
 });
@@ -338,7 +343,8 @@ test("the answer to an older node's sketch describes its first step, and announc
       summaries.push(b.summary());
     });
     const deletedBefore = summaries.findIndex(({ dotRoot }) => dotRoot === summary!.dotRoot);
-    t.true(more && deletedBefore < steps);
+    t.true(more);
+    t.true(...compared(deletedBefore, "<", steps));
     t.is(found!.drops.dotCount(), 10 + deletedBefore);
   }
 });

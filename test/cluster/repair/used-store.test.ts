@@ -18,6 +18,7 @@ import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS, read } from "../../support/world.ts";
+import { compared } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const OPTIONS = { ...PULL_OPTIONS, answerBytesMax: 8_000, answerStepMax: 512, windowGapsMax: 100, firstCells: 24, entryBytes: 2 };
@@ -117,7 +118,7 @@ for (const [what, onRequest] of [
     use(b, 0, 3_000);
     const first = repair(side.store, b, { stopAt: 2_000 });
     const a = await restarted(side);
-    t.true(a.context.exceptionCount > 1_900);
+    t.true(...compared(a.context.exceptionCount, ">", 1_900));
     const arrived = ["k1", "k1001", "k2001"].find((key) => a.read(key).length > 0)!;
     b.put(arrived, json("2"), NOW);
     const rest = repair(a, b, { ...(onRequest && { onRequest }) });
@@ -199,7 +200,8 @@ test("a rebuilt store is a source: its context arrives in pages, with the deleti
   for (let n = 0; n < 50; n++) b.remove(`k${20 * n}`, undefined, NOW);
   const refill = repair(a, b);
   t.like(refill, { result: "joined", entriesIn: b.count });
-  t.true(refill.gapsMax <= OPTIONS.windowGapsMax && a.context.exceptionCount > 1_900);
+  t.true(...compared(refill.gapsMax, "<=", OPTIONS.windowGapsMax));
+  t.true(...compared(a.context.exceptionCount, ">", 1_900));
   t.deepEqual(a.summary(), b.summary());
   b.put("later", json("1"), NOW);
   const onRequest = (request: RepairRequest): RepairRequest => {

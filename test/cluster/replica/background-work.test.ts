@@ -12,6 +12,7 @@ test("the sketch gets every second slice during a repair, all slices otherwise, 
   const table = new SketchBuilder(sketches);
   const ran = [true, true, true, false, false].map((isRepairing) => table.step(isRepairing) !== undefined);
   t.deepEqual(ran, [true, false, true, true, true]);
-  t.true(sketches.isReady && !table.isWanted);
+  t.true(sketches.isReady);
+  t.true(!table.isWanted);
   t.is(table.step(false), undefined);
 });

@@ -9,6 +9,7 @@ import type { Replica } from "../../../lib/cluster/replica/replica.ts";
 import { at, START_MS } from "../../support/deterministic.ts";
 import { createTestReplica, summarizeOutputs } from "../../support/driven-nodes.ts";
 import { json } from "../../support/stores.ts";
+import { including } from "../../support/explained.ts";
 
 const HOUR = ROTATION_EVERY_MS;
 
@@ -68,9 +69,9 @@ for (const [what, claim] of Object.entries(claims)) {
     for (let round = 0; round < 50; round++) rotations += claimed(1).filter((output) => output === "incarnation-rotated b").length;
     t.is(rotations, ROTATIONS_MAX);
     t.is(replica.store.context.incarnationCount, ROTATIONS_MAX + 1);
-    t.true(claimed(1).includes("refused b"));
-    t.true(claimed(HOUR + 1).includes("incarnation-rotated b"));
-    t.false(claimed(HOUR + 1).includes("incarnation-rotated b"));
+    t.true(...including(claimed(1), "refused b"));
+    t.true(...including(claimed(HOUR + 1), "incarnation-rotated b"));
+    t.false(...including(claimed(HOUR + 1), "incarnation-rotated b"));
   });
 }
 

@@ -4,6 +4,7 @@ import { LEAVE_TIMEOUT_MS } from "../../../lib/cluster/replica/leave.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import type { MemoryNetwork } from "../../support/memory-network.ts";
 import { createDrivenCluster, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
+import { compared, everyOf, someOf } from "../../support/explained.ts";
 
 const write = ({ kv }: DrivenNode, key: string, copies = 1) => kv.write([{ key, value: Buffer.from("1") }], { copies });
 const resultsOf = ({ events }: DrivenNode) => events.flatMap((event) => (event.kind === "leave-ended" ? event.result : []));
@@ -67,7 +68,8 @@ test("a lost receipt is repeated, and one from an earlier attempt is ignored", a
   t.deepEqual(resultsOf(a), ["timeout"]);
   const old = lost.splice(0);
   await leave(a);
-  t.true(old.length > 0 && lost.length > 0);
+  t.true(...compared(old.length, ">", 0));
+  t.true(...compared(lost.length, ">", 0));
   for (const message of old) a.node.receive("b", message);
   await flushMicrotasks();
   t.deepEqual(resultsOf(a), ["timeout"]);
@@ -86,7 +88,7 @@ test("when all members leave at once, exactly one stays and holds everything", a
   for (let i = 0; i < 10; i++) await tick();
   t.deepEqual(nodes.flatMap(resultsOf).sort(), ["all-leaving", "left", "left"]);
   const staying = nodes.find((node) => resultsOf(node)[0] === "all-leaving")!;
-  t.true(["a", "b", "c"].every((key) => staying.kv.get(key) !== undefined));
+  t.true(...everyOf(["a", "b", "c"], (key) => staying.kv.get(key) !== undefined));
 });
 
 test("a holder that leaves later passes on what it took over", async (t) => {
@@ -113,7 +115,7 @@ test("a holder that keeps deletions it cannot verify issues no receipt", async (
   intercept(network, b, (message) => (message.kind === "repair-answer" ? { ...message, extras: { ...message.extras, gone: 0 } } : message));
   await leave(a);
   for (let i = 0; i < 20; i++) await tick();
-  t.true(b.events.some((event) => event.kind === "repair-ended" && event.receipt.result === "too-many-drops"));
+  t.true(...someOf(b.events, (event) => event.kind === "repair-ended" && event.receipt.result === "too-many-drops"));
   t.deepEqual(resultsOf(a), []);
 });
 

@@ -4,6 +4,7 @@ import type { Output } from "../../../lib/core/interface/output.ts";
 import { withoutExtras } from "../../../lib/core/wire/message.ts";
 import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { DrivenSite } from "../../support/driven-site.ts";
+import { someOf } from "../../support/explained.ts";
 
 const keysOf = ({ kv }: DrivenNode) => kv.list({ limit: 10 }).entries.map(({ key }) => key);
 const write = ({ kv }: DrivenNode, key: string) => kv.write([{ key, value: Buffer.from('"1"') }]);
@@ -15,7 +16,7 @@ test("without a cluster id, an unconfigured member is saved as soon as it respon
   b.node.tick();
   await flushMicrotasks();
   t.deepEqual(site.up("a"), ["b"]);
-  t.true(a.events.some(({ kind }) => kind === "members-changed"));
+  t.true(...someOf(a.events, ({ kind }) => kind === "members-changed"));
   t.is(site.kill("a").remembered.members.filter(({ name }) => name === "b").length, 1);
 });
 
@@ -151,7 +152,7 @@ test("a node that gives up its own cluster id saves the new one before any tick"
   b.node.tick();
   await flushMicrotasks();
   t.deepEqual([own.length, a.node.replica.members.cluster.ids], [1, ["shared-1"]]);
-  t.true(a.events.some(({ kind }) => kind === "members-changed"));
+  t.true(...someOf(a.events, ({ kind }) => kind === "members-changed"));
 });
 
 test("a configured address is still pinged after gossip has said that its node was replaced", async (t) => {
@@ -169,5 +170,5 @@ test("a configured address is still pinged after gossip has said that its node w
   t.is(node.replica.members.rows.find(({ name }) => name === "c")?.belongs, "replaced");
   sent.length = 0;
   await site.run(60);
-  t.true(sent.some(({ to, message }) => to === "c" && message.kind === "ping"));
+  t.true(...someOf(sent, ({ to, message }) => to === "c" && message.kind === "ping"));
 });

@@ -12,6 +12,7 @@ import type { Operation, Replica } from "../../../lib/cluster/replica/replica.ts
 import { at, START_MS } from "../../support/deterministic.ts";
 import { createTestReplica, summarizeOutputs } from "../../support/driven-nodes.ts";
 import { dots, json, openTestStore, stateOf, textsOf } from "../../support/stores.ts";
+import { compared, including } from "../../support/explained.ts";
 
 const put = (key: string, text = "1", more = {}): Operation => ({ key, write: json(text, more) });
 
@@ -169,9 +170,9 @@ for (const [what, messageFor] of Object.entries(claimMessages)) {
       const seen = Context.of(dots(incarnation!, 1, highest));
       return summarizeOutputs(hear(replica, "b", messageFor(seen, replica.store.summary())));
     };
-    t.false(claim(1).includes("incarnation-rotated b"));
+    t.false(...including(claim(1), "incarnation-rotated b"));
     t.is(replica.store.incarnation, incarnation);
-    t.true(claim(2).includes("incarnation-rotated b"));
+    t.true(...including(claim(2), "incarnation-rotated b"));
     t.false(claim(2).includes("incarnation-rotated b"), "once");
     write(replica, [put("l")]);
     t.not(replica.store.incarnation, incarnation);
@@ -206,7 +207,8 @@ test("nodes that differ on first contact repair immediately in both directions, 
   t.deepEqual([a.store.keyCount, a.store.count], [90, 100]);
   t.deepEqual(textsOf(a.store, "k45").sort(), ["a", "b"]);
   t.is(a.repairingWith, undefined);
-  t.true(a.membership.find("b")!.differed === 0 && b.membership.find("a")!.differed === 0);
+  t.is(a.membership.find("b")!.differed, 0);
+  t.is(b.membership.find("a")!.differed, 0);
 });
 
 test("a peer in sync is unscheduled, and a peer that goes down loses its queue and session", async (t) => {
@@ -238,7 +240,7 @@ test("a failed repair is forgotten when the peer is in sync, even if only its ow
   };
   meet(replica, "b");
   differsTwice(1);
-  t.true(tick(1).includes("repair-started b"));
+  t.true(...including(tick(1), "repair-started b"));
   const ended = [1, 2, 3].flatMap((n) => tick(1 + n * answerTimeoutMs));
   t.true(ended.includes("repair-ended"), ended.join());
   const laterMs = 2 + 3 * answerTimeoutMs;
@@ -307,5 +309,7 @@ test("a peer that covers a fragmented context gets it at once: whole, or a part 
   const answerTo = (asked: RepairRequest): RepairAnswer => messageIn(outputsFor(replica, "b", asked, 1), "repair-answer");
   t.true(absoluteOf(answerTo(request).context, seen).equals(gaps));
   const { context, extras } = answerTo({ ...request, extras: { readsDotPages: true } });
-  t.true(extras?.isContextPartial === true && gaps.covers(context.gained) && context.gained.exceptionCount <= 8_192);
+  t.is(extras?.isContextPartial, true);
+  t.true(gaps.covers(context.gained));
+  t.true(...compared(context.gained.exceptionCount, "<=", 8_192));
 });

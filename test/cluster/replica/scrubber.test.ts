@@ -7,6 +7,7 @@ import { createMemoryStorage, type MemoryStorage } from "../../../lib/storage/me
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { createClient } from "../../support/patience.ts";
 import { damage } from "../../support/stores.ts";
+import { compared } from "../../support/explained.ts";
 
 interface Side {
   readonly node: TestNode;
@@ -118,7 +119,7 @@ test("a manual scrub rebuilds derived rows in slices, and writes are accepted in
   t.like(kv.status().scrub.last, { number, reason: "asked", damaged: 1, remade: 1, lost: 0, tablesWrong: false });
   await scrubbed(t, side);
   t.like(kv.status().scrub.last, { number: number + 1, damaged: 0, remade: 0 });
-  t.true(kv.status().scrub.last!.records > 6_000);
+  t.true(...compared(kv.status().scrub.last!.records, ">", 6_000));
 });
 
 /** The incarnation of the only writer, which is the key of the context row. */

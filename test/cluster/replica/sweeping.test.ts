@@ -17,6 +17,7 @@ import {
 } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
+import { someOf } from "../../support/explained.ts";
 
 const TTL_MS = 2_000;
 const COUNT = 1_000;
@@ -87,7 +88,7 @@ test("while a peer accepts no pushes, sweeping is limited to one slice per tick 
   t.deepEqual(steps(replica, 2_000), [SLICE]);
   const more = { key: "y", write: json("1") };
   const outputs = replica.step({ type: "write", ticket: 2, operations: [more, { ...more, key: "z" }], copies: 1 }, at(2_000));
-  t.true(outputs.some(({ type }) => type === "continue"));
+  t.true(...someOf(outputs, ({ type }) => type === "continue"));
   t.is(sweptIn(replica.step({ type: "continue" }, at(2_000))), 2);
 });
 

@@ -3,6 +3,7 @@ import test from "ava";
 import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
 import { longTestIf } from "../../support/long.ts";
 import { keys, listing, VirtualRing } from "./virtual-ring.ts";
+import { compared, someOf } from "../../support/explained.ts";
 
 /** A settled ring of all nodes but the last, with some keys written and some deleted. */
 async function ringBeforeJoin(count: number, ring: ConstructorParameters<typeof VirtualRing>[1] = {}, keyCount = 24): Promise<VirtualRing> {
@@ -48,7 +49,7 @@ test("a move rests after each page for a multiple of the time that the page took
   const unrestedMs = await virtualMsToFill({ moveRest: 0 });
   const ratio = (await virtualMsToFill({})) / unrestedMs;
   t.true(ratio > 2 && ratio < 5, `${ratio} times as long as without rests`);
-  t.true((await virtualMsToFill({ idleBelow: 10 })) < 1.2 * unrestedMs);
+  t.true(...compared(await virtualMsToFill({ idleBelow: 10 }), "<", 1.2 * unrestedMs));
 });
 
 for (const [side, victim] of [
@@ -111,7 +112,7 @@ test("a partition that returns to a node which is still dropping it starts empty
   cluster.machine("n1").crash();
   await cluster.start("n1");
   cluster.machine("n1").operate({ type: "set-copies", copies: 2 });
-  t.true(cluster.view("n1").moves.some(({ state, direction }) => state === "dropping" && direction === "in"));
+  t.true(...someOf(cluster.view("n1").moves, ({ state, direction }) => state === "dropping" && direction === "in"));
   await cluster.settle();
   t.is(cluster.countAt("n1"), 57);
 });
@@ -164,7 +165,7 @@ test("a new number of copies survives when its edit loses to other edits", async
   cluster.machine("n1").operate({ type: "set-copies", copies: 3 });
   await cluster.start("n3", "n4");
   await cluster.until("two joins", () => cluster.ring("n2").table!.nodes.length === 4, 100);
-  t.true(cluster.ring("n2").table!.version > cluster.ring("n1").table!.version);
+  t.true(...compared(cluster.ring("n2").table!.version, ">", cluster.ring("n1").table!.version));
   reconnect();
   await cluster.settle();
   t.is(cluster.ring("n4").table!.copies, 3);

@@ -5,6 +5,7 @@ import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { longTest } from "../../support/long.ts";
 import { keys, listing, VirtualRing } from "./virtual-ring.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 async function settled(count: number, ring: ConstructorParameters<typeof VirtualRing>[1] = {}): Promise<VirtualRing> {
   const nodes = listing(count);
@@ -35,10 +36,10 @@ test("a write to 64 partitions is one bundle for the peer, and a ping stays unde
   t.is(cluster.lines("is acknowledged: durable on 2").length, 1);
   const bundles = sent.filter((message) => message.kind === "bundle");
   t.is(bundles.length, 1);
-  t.true(bundles[0]!.parts.length > 50);
+  t.true(...compared(bundles[0]!.parts.length, ">", 50));
   const pings = sent.filter(({ kind }) => kind === "ping");
   t.is(pings[0]!.extras!.ring!.copies.length, 64);
-  t.true(pings.every((ping) => encodeFrame(ping).length < 3_000));
+  t.true(...everyOf(pings, (ping) => encodeFrame(ping).length < 3_000));
 });
 
 test("a write across partitions is rejected as a whole, and the error names the operation", async (t) => {

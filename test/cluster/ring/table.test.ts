@@ -17,6 +17,7 @@ import {
 import { ConcordError } from "../../../lib/core/errors.ts";
 import { createRandom } from "../../support/deterministic.ts";
 import { holds } from "../../support/property.ts";
+import { compared } from "../../support/explained.ts";
 
 const nodeOf = (n: number): TableNode => ({ id: String(n).padStart(8, "0"), address: `http://node-${n}:8080` });
 const nodesOf = (count: number): TableNode[] => Array.from({ length: count }, (_, n) => nodeOf(n));
@@ -130,7 +131,7 @@ test("one more copy moves one assignment per partition, and one fewer moves none
 test("the higher version wins, and competing edits are ordered alike everywhere", (t) => {
   const table = firstTable(nodesOf(3), 3, 64);
   const [one, other] = [withNode(table, nodeOf(3)), withNode(table, nodeOf(4))];
-  t.true(compareTables(one, table) > 0);
+  t.true(...compared(compareTables(one, table), ">", 0));
   t.is(compareTables(one, other) * compareTables(other, one), -1);
   t.is(compareTables(table, firstTable(nodesOf(3).reverse(), 3, 64)), 0);
   t.is(withNode(one, nodeOf(3)), one);

@@ -17,6 +17,7 @@ import {
 } from "../../../lib/cluster/ring/table.ts";
 import { holds } from "../../support/property.ts";
 import { keys, listing, VirtualRing } from "./virtual-ring.ts";
+import { everyOf } from "../../support/explained.ts";
 
 type Holders = Table["holders"];
 
@@ -110,7 +111,7 @@ test("in three zones with three copies, a join and a leave move only that node's
     const [joined, left] = [withNode(table, nodeOf(count), zones), withoutNode(table, nodeOf(0).id, zones)];
     t.deepEqual(new Set(moved(table.holders, joined.holders)), new Set([nodeOf(count).id]));
     t.is(moved(table.holders, left.holders).length, partitionsOf(table, nodeOf(0).id).length);
-    t.true(moved(table.holders, left.holders).every((id) => zones.get(id) === "a"));
+    t.true(...everyOf(moved(table.holders, left.holders), (id) => zones.get(id) === "a"));
   }
 });
 

@@ -13,6 +13,7 @@ import { CollectionView } from "../../../lib/core/collections/view.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { createRandom } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
+import { compared, someOf } from "../../support/explained.ts";
 
 /** A number lets that many milliseconds pass. */
 type Lines = readonly (string | number)[];
@@ -123,7 +124,9 @@ test("a gap in a list takes 1,500 insertions in any order", (t) => {
     let [left, right] = [wholeListId(0, Buffer.from("a")), wholeListId(1, Buffer.from("b"))];
     for (let at = 0; at < 1_500; at++) {
       const id = idBetween(left, right, suffixOf(random.uint32()));
-      t.true(left < id && id < right && isListId(id));
+      t.true(...compared(left, "<", id));
+      t.true(...compared(id, "<", right));
+      t.true(isListId(id));
       [left, right] = goesLeft(at) ? [left, id] : [id, right];
     }
   }
@@ -254,5 +257,7 @@ test.serial("no stream id is a key of a Map or Set, where all ids that end in -0
   t.is(await nodes.run(0, "XDEL k 2-0 1-0 2"), 2);
   const members = membersInJson("stream", nodes.texts()[0]!)!;
   t.deepEqual(withNamesRead(sourceOf("stream", members), { members, since: undefined }), members);
-  t.false(spies.some((spy) => spy.mock.calls.some((call) => typeof call.arguments[0] === "bigint" && call.arguments[0] >= 2n ** 64n)));
+  t.false(
+    ...someOf(spies, (spy) => spy.mock.calls.some((call) => typeof call.arguments[0] === "bigint" && call.arguments[0] >= 2n ** 64n)),
+  );
 });

@@ -11,6 +11,7 @@ import { HISTORY, POINT, UNDO } from "../../../lib/core/data/layout.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { damage, inconsistencies, openTestStore, rowsOf, type TestStore } from "../../support/stores.ts";
+import { compared } from "../../support/explained.ts";
 
 const NOW = 1_000_000;
 const MEMBER = { contentType: "text/plain", value: Buffer.alloc(0), expiresAtMs: 0, isStored: true };
@@ -159,7 +160,7 @@ for (const history of [undefined, "keep"] as const)
     const [early, late] = [add(writer, numbers(1, 6)), add(writer, [6])];
     for (const { key } of early) store.merge(writer.wireEntry(key, []), writer.context, NOW);
     hide(store);
-    t.true(store.collections.clearingOf("s")!.seen.rangeCount <= 2);
+    t.true(...compared(store.collections.clearingOf("s")!.seen.rangeCount, "<=", 2));
     t.deepEqual(membersIn(store), []);
     store.merge(writer.wireEntry(late[0]!.key, []), writer.context, NOW);
     await finish(side);

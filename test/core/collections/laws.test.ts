@@ -12,6 +12,7 @@ import { holdsAsync } from "../../support/property.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { LAWS } from "./schedule-laws.ts";
 import { add, change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 type Act = (node: DrivenNode) => Promise<unknown>;
 
@@ -132,7 +133,7 @@ longTest("a deletion of 17,000 members is at once, survives a crash, and spares 
   await sadd("other")(b);
   // The node's own write applies only the first step, as if it crashed then.
   await a.node.write([{ key: "k", write: undefined }], 1);
-  t.true(rowKeys(a, "e").length > 15_000);
+  t.true(...compared(rowKeys(a, "e").length, ">", 15_000));
   const again = await restarted(a);
   t.is(jsonAt(again), undefined);
   await sadd("m9")(again);
@@ -160,7 +161,8 @@ longTest("a write that deletes thousands of collections hides them at once, and 
     if (deleted.size === 1) t.is(a.kv.count({}).count, 0);
   });
   const { changed } = await a.kv.write(keys.map((key) => ({ key, value: undefined })));
-  t.true(entriesAtFirstEvent! > 0 && changed.every(Boolean));
+  t.true(...compared(entriesAtFirstEvent!, ">", 0));
+  t.true(...everyOf(changed, Boolean));
   t.deepEqual([deleted.size, rowKeys(a, "e"), rowKeys(a, "k")], [keys.length, [], []]);
   await heal();
   t.deepEqual(rowKeys(b, "e"), []);

@@ -1,6 +1,7 @@
 /** Small copies share a pool, and no copy can detach it from the others. */
 import test from "ava";
 import { Memory } from "../../../lib/core/data/byte-views.ts";
+import { everyOf } from "../../support/explained.ts";
 
 test("transferring one value's buffer leaves earlier and later values intact", (t) => {
   const source = new Memory(Buffer.from("onetwo"));
@@ -14,6 +15,6 @@ test("transferring one value's buffer leaves earlier and later values intact", (
       t.is((error as Error).name, "DataCloneError");
     }
   }
-  t.true(copies.every((copy) => String(copy) === "one"));
+  t.true(...everyOf(copies, (copy) => String(copy) === "one"));
   t.is(String(source.copy(3, 3)), "two");
 });

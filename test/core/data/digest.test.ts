@@ -4,6 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import { contentHash, DEFAULT_DIGEST_KEY, Digest, DotHasher, dotHash, shortHash, storeHash } from "../../../lib/core/data/digest.ts";
 import { holds } from "../../support/property.ts";
+import { everyOf } from "../../support/explained.ts";
 
 const KEY = DEFAULT_DIGEST_KEY;
 const OTHER_KEY = Buffer.from("another-cluster!");
@@ -84,7 +85,7 @@ test("any other difference changes the content hash", (t) => {
     contentHash(OTHER_KEY, "k", "", Buffer.from("1")),
   ];
   t.is(new Set(all).size, all.length);
-  t.true(all.every((hash) => hash.length === 16 && [...hash].every((char) => char.charCodeAt(0) < 256)));
+  t.true(...everyOf(all, (hash) => hash.length === 16 && [...hash].every((char) => char.charCodeAt(0) < 256)));
 });
 
 test("content: short and long values, and keys of any byte, are hashed alike", (t) => {

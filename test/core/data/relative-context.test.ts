@@ -14,6 +14,7 @@ import {
 import { anyContext } from "../../support/messages.ts";
 import { holds } from "../../support/property.ts";
 import { dots } from "../../support/stores.ts";
+import { compared } from "../../support/explained.ts";
 
 test("a context round-trips against any base, and is never larger than when sent whole", (t) => {
   holds(
@@ -68,6 +69,6 @@ test("if the two differ in too many gaps, the context or its bound is sent whole
     t.true(absoluteOf(relativeTo(from, of), from).equals(of));
     const bound = boundRelativeTo(from, of, 64, of.minus(from));
     t.true(of.covers(absoluteOf(bound, from)));
-    t.true(Math.max(bound.gained.exceptionCount, bound.lacked.exceptionCount) <= RELATIVE_EXCEPTIONS_MAX);
+    t.true(...compared(Math.max(bound.gained.exceptionCount, bound.lacked.exceptionCount), "<=", RELATIVE_EXCEPTIONS_MAX));
   }
 });

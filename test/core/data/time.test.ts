@@ -14,6 +14,7 @@ import {
   type Stamp,
 } from "../../../lib/core/data/time.ts";
 import { holds } from "../../support/property.ts";
+import { compared } from "../../support/explained.ts";
 
 const ms = fc.oneof(fc.integer({ min: 0, max: 10 }), fc.integer({ min: 0, max: 2 ** 42 }));
 const stamp: fc.Arbitrary<Stamp> = fc.record(
@@ -54,8 +55,8 @@ test("a wall clock beyond the range of stamps is clamped to the maximum", (t) =>
 });
 
 test("the order of stamps is total: milliseconds first, then ticks", (t) => {
-  t.true(compareStamps({ ms: 1, tick: 9 }, { ms: 2, tick: 0 }) < 0);
-  t.true(compareStamps({ ms: 2, tick: 1 }, { ms: 2, tick: 0 }) > 0);
+  t.true(...compared(compareStamps({ ms: 1, tick: 9 }, { ms: 2, tick: 0 }), "<", 0));
+  t.true(...compared(compareStamps({ ms: 2, tick: 1 }, { ms: 2, tick: 0 }), ">", 0));
   t.is(compareStamps({ ms: 2, tick: 1 }, { ms: 2, tick: 1 }), 0);
   holds(
     t,

@@ -8,6 +8,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { canonicalJson, jsonDepthMax, parsePair, parsePairs, validateJson } from "../../../lib/core/json/json.ts";
 import { anyCharacter, holds, perRuns } from "../../support/property.ts";
+import { compared } from "../../support/explained.ts";
 
 function minify(text: string): string {
   const read = validateJson(text);
@@ -90,7 +91,7 @@ test("a duplicate is found among many properties, and a long name is truncated i
     t.regex(problemOf(validateJson(`{${names.join(",")},${again}:0}`)), /^duplicate property "(1|999)" @/);
   }
   const long = JSON.stringify("x".repeat(10_000));
-  t.true(problemOf(validateJson(`{${long}:0,${long}:0}`)).length < 120);
+  t.true(...compared(problemOf(validateJson(`{${long}:0,${long}:0}`)).length, "<", 120));
 });
 
 test("the depth is capped, and the cap can be chosen", (t) => {

@@ -5,6 +5,7 @@ import { RECENT_REMOVALS_MAX } from "../../../lib/core/store/removals.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createPartitions, keysUpTo, persist, put, reopen } from "../../support/partitions.ts";
 import { damage, inconsistencies, json, openTestStore, rowsOf } from "../../support/stores.ts";
+import { compared } from "../../support/explained.ts";
 
 async function filled(partitions = 4) {
   const storage = createMemoryStorage();
@@ -58,7 +59,7 @@ test("dropping resumes after a restart at any slice, reports no damage, and leav
     t.is(stores.stateOf(2), "dropping");
     await persist(stores);
   }
-  t.true(restarts > 3);
+  t.true(...compared(restarts, ">", 3));
   t.deepEqual([...rowsOf(storage, prefixOf(2)), ...rowsOf(storage, copyAt(2))], []);
   t.true(stores.durableTotals().root.equals(others.root));
   t.true(stores.create(2).context.isEmpty);

@@ -168,7 +168,8 @@ test("the first router wins, and one that covers a prefix spares the others", as
   const isLock = (key: string): boolean => key.startsWith("lock:");
   const locks = routerOver([doubles[0]], (key) => (isLock(key) ? doubles[0] : undefined), { covers: isLock });
   const { sources } = new Keyspace(here, [locks, routerOver([doubles[1]], () => doubles[1], { slotOf: (key) => key.length })]);
-  t.true(sources.of("lock:a") === doubles[0].source && sources.of("a") === doubles[1].source);
+  t.is(sources.of("lock:a"), doubles[0].source);
+  t.is(sources.of("a"), doubles[1].source);
   t.is(sources.ofAll(["lock:a", "lock:bb"]), doubles[0].source, "the slots of the second router do not apply");
   t.throws(() => sources.ofAll(["a", "bb"]), { code: "cross-slot" });
   t.deepEqual(sources.covering("lock:"), [doubles[0].source]);

@@ -6,6 +6,7 @@ import { RowPack } from "../../../lib/core/rows/row-pack.ts";
 import { RowTable } from "../../../lib/core/rows/row-table.ts";
 import { hexOf } from "../../support/bytes.ts";
 import { holds } from "../../support/property.ts";
+import { everyOf } from "../../support/explained.ts";
 
 const key = fc
   .tuple(fc.constantFrom("", "abc", "k".repeat(1_000)), fc.string({ unit: fc.constantFrom("\0", "\xff"), minLength: 1, maxLength: 3 }))
@@ -56,7 +57,7 @@ test("keys with colliding hashes stay distinct", (t) => {
   const keys = Array.from({ length: 250_000 }, (_, i) => `${i} ${(i * 7_919) % 1_000_003}`.padEnd(14));
   for (const name of keys) table.set(name, undefined);
   t.is(table.size, keys.length);
-  t.true(keys.every((name) => table.rows.keyOf(table.find(name)) === name));
+  t.true(...everyOf(keys, (name) => table.rows.keyOf(table.find(name)) === name));
 });
 
 test("a key that is not a byte string is rejected, and not mistaken for another", (t) => {

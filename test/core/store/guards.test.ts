@@ -7,6 +7,7 @@ import { REMOVALS_WINDOW_MS, RemovalGuard } from "../../../lib/core/store/guards
 import type { Store } from "../../../lib/core/store/store.ts";
 import { START_MS as NOW } from "../../support/deterministic.ts";
 import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
+import { everyOf } from "../../support/explained.ts";
 
 test("one window allows a share of the store or a fixed minimum, and each request is all or nothing", (t) => {
   const guard = new RemovalGuard();
@@ -88,7 +89,7 @@ test("removals that come with a new write or delete are not limited", async (t) 
   }
   t.is(store.count, 10);
   t.is(store.removals.refused, 0);
-  t.true(dots.every((dot) => store.context.has(dot)));
+  t.true(...everyOf(dots, (dot) => store.context.has(dot)));
 });
 
 test("a new dot justifies a removal for only one key", async (t) => {

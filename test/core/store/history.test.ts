@@ -6,6 +6,7 @@ import type { Change } from "../../../lib/core/store/change.ts";
 import { Scrub } from "../../../lib/core/store/scrub.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { damage, inconsistencies, json, openTestStore, rowsOf, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 const NOW = 1_000_000;
 
@@ -218,7 +219,7 @@ test("the next primary's fencing numbers are greater, although its clock is hour
   const { store } = await restart(follower);
   store.history!.lead(() => ({ term: 2, id: "bbbbbbbb", position: 0 }));
   const fences = [fenceOf(last), ...Array.from({ length: 1_100 }, () => fenceOf(store.put("k", json("3"), NOW)))];
-  t.true(fences.every((fence, at) => at === 0 || fence > fences[at - 1]!));
+  t.true(...everyOf(fences, (fence, at) => at === 0 || fence > fences[at - 1]!));
 });
 
 test("a copy that returns to its point within a batch keeps no old values of that batch", async (t) => {
@@ -261,7 +262,7 @@ test("the context of a point with many gaps is stored once, and leads back after
     (await follower.persist()).filter((row) => row.startsWith(POINT)),
     [POINT],
   );
-  t.true(follower.storage.get(POINT)!.length < 200);
+  t.true(...compared(follower.storage.get(POINT)!.length, "<", 200));
   const again = await restart(follower);
   undo(again.store);
   t.deepEqual(stateOf(again.store), whole);

@@ -15,6 +15,7 @@ import { holdsAsync } from "../../support/property.ts";
 import { inconsistencies, damage, json, liveDots, rowsOf, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { createFilled, marked, peerOf } from "../../support/filled.ts";
 import { pullToEnd } from "../../support/world.ts";
+import { everyOf } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -37,7 +38,7 @@ for (const key of ["k", "l", "both"]) {
     t.is(again.rebuilt, undefined);
     t.is(again.healed, `1 records are damaged, ${lost.length} values are lost`);
     t.deepEqual(inconsistencies(again.store), []);
-    t.true(lost.every((dot) => !again.store.context.has(dot)));
+    t.true(...everyOf(lost, (dot) => !again.store.context.has(dot)));
     const rest = side.store.context.minus(Context.of(lost));
     t.true(again.store.context.equals(rest), "and nothing else has left the context");
     t.deepEqual([marked(again), again.store.quarantine.size], [[key], 1]);

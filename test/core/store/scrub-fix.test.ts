@@ -6,6 +6,7 @@ import { contextAt, entryAt, EXPIRY, INDEX, indexAt, META, SEVERAL, severalAt } 
 import { START_MS } from "../../support/deterministic.ts";
 import { createFilled, marked } from "../../support/filled.ts";
 import { inconsistencies, damage, json, openTestStore, rowsOf, stateOf, type TestStore } from "../../support/stores.ts";
+import { compared } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -84,7 +85,7 @@ test("an incremental scrub of a store in use computes the same totals", async (t
     side.store.put(`key${2_000 - i++}`, json("1"), NOW);
     if (i % 2 === 0) await side.persist();
   }
-  t.true(i > 10);
+  t.true(...compared(i, ">", 10));
   await side.persist();
   t.deepEqual(inconsistencies(side.store), []);
   t.deepEqual(marked(side).sort(), ["key1500", "key2999", "key3"]);
@@ -117,5 +118,5 @@ test("a damaged context record is replaced by the current context, including wri
     t.deepEqual([again.rebuilt, again.healed], [undefined, undefined], `${keys} keys`);
     t.deepEqual(stateOf(again.store), stateOf(store));
   }
-  t.true(writesBehind > 0);
+  t.true(...compared(writesBehind, ">", 0));
 });

@@ -27,6 +27,7 @@ import {
 } from "../../support/stores.ts";
 import { createFilled } from "../../support/filled.ts";
 import { pullToEnd } from "../../support/world.ts";
+import { compared } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const OTHER_KEY = Buffer.from("another-cluster!");
@@ -61,7 +62,7 @@ test("the clock does not run backwards over a restart", async (t) => {
   store.put("k", json("2"), NOW - 1_000_000);
   const [before] = side.store.read("both");
   const [after] = store.read("k");
-  t.true(after!.stamp.ms >= before!.stamp.ms);
+  t.true(...compared(after!.stamp.ms, ">=", before!.stamp.ms));
 });
 
 /** Each kind of inconsistency, and the problem that the store reports. */

@@ -18,6 +18,7 @@ import { ENTRY_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/cap
 import { createRandom, START_MS } from "../../support/deterministic.ts";
 import { longTest } from "../../support/long.ts";
 import { inconsistencies, copyOf, dots, json, openTestStore, rowCounts, rowsOf, stateOf, textsOf } from "../../support/stores.ts";
+import { compared, everyOf } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -30,7 +31,7 @@ test("rule 1: every write and every deletion takes the next dot of one incarnati
     store.put("l", json("3"), NOW).dot,
   ];
   t.deepEqual(issued, dots(store.incarnation!, 1, 2, 3, 4));
-  t.true(issued.every((dot) => store.context.has(dot)));
+  t.true(...everyOf(issued, (dot) => store.context.has(dot)));
 });
 
 test("rule 1: after every open the first write begins a fresh incarnation, also when the old one wrote last", async (t) => {
@@ -187,7 +188,7 @@ longTest("no tombstones: 100,000 deletions leave only one range and bounded cach
   }
   // Recent deletions of values with a TTL are recorded (touches.ts).
   const remembered = [...rowsOf(storage, DELETED)].length;
-  t.true(remembered <= EARLY_DELETIONS_MAX);
+  t.true(...compared(remembered, "<=", EARLY_DELETIONS_MAX));
   t.deepEqual(rowCounts(storage), { entries: 0, index: 0, expiry: 0, context: 1, several: 0, all: 2 + remembered });
   t.deepEqual([store.context.incarnationCount, store.context.exceptionCount], [1, 0]);
   t.deepEqual([...store.context.rangesOf(store.incarnation!)], [1, 200_000]);

@@ -6,6 +6,7 @@ import { GUESS_MS } from "../../../lib/core/time/cluster-time.ts";
 import { SLEW_SHARE } from "../../../lib/core/time/peer-times.ts";
 import { createWorld, TestMachine, type MachineWorld } from "./machines.ts";
 import { holds } from "../../support/property.ts";
+import { compared } from "../../support/explained.ts";
 
 const SLEEP_S = 900;
 const HOUR_MS = 3_600_000;
@@ -57,7 +58,7 @@ test("a rebooted node adopts the time of the first running peer, and removes not
     world.run(1);
     t.true(near(errors(world)), errors(world).join(" "));
     t.true(machine.time!.mayRemove(machine.now(world.trueMs).monotonicMs));
-    t.true(machine.time!.takeStep() * -offMs > 0);
+    t.true(...compared(machine.time!.takeStep() * -offMs, ">", 0));
     t.is(machine.time!.takeStep(), 0);
   }
 });
@@ -183,7 +184,8 @@ test("cluster time slews towards the majority of clocks by at most 1%", (t) => {
   for (let minute = 0; minute < 130; minute++) {
     world.run(60);
     const [now = 0] = errors(world);
-    t.true(last - now <= 60_000 * SLEW_SHARE + 2 && now <= last + 2);
+    t.true(...compared(last - now, "<=", 60_000 * SLEW_SHARE + 2));
+    t.true(...compared(now, "<=", last + 2));
     last = now;
   }
   t.true(Math.abs(last) < 50, String(last));

@@ -8,6 +8,7 @@ import { until } from "../../support/nodes.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { allHold, entry, externalStore, openBroker, put, remove, startAt, type LoggedNode } from "./support.ts";
+import { compared } from "../../support/explained.ts";
 
 const viewOf = ({ kv }: LoggedNode) => kv.status();
 
@@ -33,7 +34,7 @@ test("each write is published once in the external format, and its echo changes 
     );
     return entries[0]!.counter;
   };
-  t.true(counterOf(second) > counterOf(first));
+  t.true(...compared(counterOf(second), ">", counterOf(first)));
   t.is(first["writer_node_id"], "concord");
   await remove(nodes[0], "hello");
   await other.receives("hello", "");

@@ -16,6 +16,7 @@ import { certificatesFor } from "../../support/secrets.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { allHold, externalStore, openBroker, put, startAt } from "./support.ts";
+import { someOf } from "../../support/explained.ts";
 
 test("broker URLs are parsed, and invalid ones get a helpful error", (t) => {
   const shown = (given: string) => {
@@ -165,7 +166,7 @@ test("a value over the broker's limit is not bridged, but reaches other nodes in
   );
   await put(nodes[1], "more", 1);
   await other.receives("more", "1");
-  t.false(other.received.some(({ Key }) => Key === "large"));
+  t.false(...someOf(other.received, ({ Key }) => Key === "large"));
 });
 
 test("nodes fail over to the broker when their direct connection breaks", async (t) => {

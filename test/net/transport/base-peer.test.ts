@@ -10,6 +10,7 @@ import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { freePort, serveDuring } from "../../support/ports.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
+import { including, someOf } from "../../support/explained.ts";
 
 const put = (node: TestNode, key: string, value: unknown, query = "") =>
   send(node.url, "POST", `/store${query}`, { body: JSON.stringify({ key, value }) });
@@ -21,8 +22,8 @@ test("a foreign peer is reported up and receives the whole store, then each new 
   await put(node, "before", { a: 1 });
   await until("the peer is up", () => node.lines.includes(`Peer ${foreign.url} is up`), [node]);
   await until("the peer has the existing keys", () => foreign.data.has("before"), [node]);
-  t.true(node.lines.includes("All peers are up"));
-  t.true(node.lines.includes(`${foreign.url}: store hashes differ, replicating`));
+  t.true(...including(node.lines, "All peers are up"));
+  t.true(...including(node.lines, `${foreign.url}: store hashes differ, replicating`));
   await put(node, "after", "x");
   await until("the peer has the write", () => foreign.data.get("after") === "x");
   t.deepEqual(foreign.data.get("before"), { a: 1 });
@@ -45,7 +46,7 @@ test("a web server that is not a store is reported and receives no data", async 
   node.tick();
   await sleep(50);
   t.deepEqual([...new Set(requests)], ["POST /peer", "GET /ping"]);
-  t.false(node.lines.some((other) => other.includes("base protocol")));
+  t.false(...someOf(node.lines, (other) => other.includes("base protocol")));
 });
 
 test("a write with w=2 counts a foreign peer that accepted it", async (t) => {

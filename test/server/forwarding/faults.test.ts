@@ -7,6 +7,7 @@ import { longTest } from "../../support/long.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
 import { holds, PATIENT, put, serversOf, startProxiedRing, tagAwayFrom, tagWhere, watchAt } from "./support.ts";
+import { including } from "../../support/explained.ts";
 
 test.serial("a write whose answer is lost is applied once and reported as unknown, and a read goes to the next holder", async (t) => {
   const nodes = await startProxiedRing(t, 3);
@@ -91,7 +92,7 @@ longTest("increments and lists go on, and none is lost or doubled, while a node 
     );
   await until("all counters have every increment", isExact, nodes);
 
-  t.true(lines.includes("reset"));
+  t.true(...including(lines, "reset"));
   await everyKeyIsReportedOnce(t, nodes, lines, "after");
 });
 

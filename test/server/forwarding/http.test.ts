@@ -15,6 +15,7 @@ import { freePorts } from "../../support/ports.ts";
 import { RING, startRing } from "../../support/rings.ts";
 import { certificatesFor, clusterKeyFile } from "../../support/secrets.ts";
 import { holds, PATIENT, put, requestsTo, serversOf, tagAwayFrom } from "./support.ts";
+import { compared, someOf } from "../../support/explained.ts";
 
 /** A ring words the limit on `r` and `w` differently. */
 const comparable = (log: readonly string[]): string[] => log.map((line) => line.replace("the key is stored on", "this node knows of"));
@@ -53,7 +54,8 @@ test.serial("lists, counts and exports have each key once and in order, and a pa
   const before = await requestsTo([first], FORWARD_PATH);
   await asked.keys.list({ limit: 1_000 });
   await asked.keys.read(keys);
-  t.true(before > 0 && (await requestsTo([first], FORWARD_PATH)) <= before + 2);
+  t.true(...compared(before, ">", 0));
+  t.true(...compared(await requestsTo([first], FORWARD_PATH), "<=", before + 2));
 });
 
 test.serial("r, w, policies, expiry, collections and why work through a node that holds nothing of the key", async (t) => {
@@ -69,7 +71,7 @@ test.serial("r, w, policies, expiry, collections and why work through a node tha
   t.is((await call("PUT", `/v1/kv/max${tag}?w=3`, "1")).status, 400);
   const { holders } = (await call("GET", `/v1/why/max${tag}`)).json as { holders: { name: string; holds: string }[] };
   t.deepEqual(holders.map(({ holds: what }) => what).sort(), ["here", "same"]);
-  t.false(holders.some(({ name }) => name === node.name));
+  t.false(...someOf(holders, ({ name }) => name === node.name));
 
   await call("PUT", `/v1/kv/short${tag}?ttl=0.05`, "1");
   await until("the key expires", async () => (await call("GET", `/v1/kv/short${tag}`)).status === 404);

@@ -9,6 +9,7 @@ import { RequestQueue } from "../../../lib/server/forwarding/request-queue.ts";
 import { decode, encode } from "../../../lib/server/forwarding/codec.ts";
 import { preferredHolders } from "../../../lib/server/forwarding/preference.ts";
 import { anyCharacter, holds } from "../../support/property.ts";
+import { compared } from "../../support/explained.ts";
 
 test("a message decodes to what was encoded", (t) => {
   const text = fc.oneof(fc.string({ unit: anyCharacter }), fc.constantFrom("$", "__proto__", "\ud800"));
@@ -65,5 +66,5 @@ test("calls wait for the previous request and then share one, but a slow request
     return sizes;
   };
   t.deepEqual(await play(3_600_000, true), [1, 3]);
-  t.true((await play(1, false)).length > 1);
+  t.true(...compared((await play(1, false)).length, ">", 1));
 });

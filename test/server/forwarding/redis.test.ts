@@ -15,6 +15,7 @@ import { holdsAsync } from "../../support/property.ts";
 import { routerOver } from "../../support/remote-double.ts";
 import { startRing, writeAtHolders } from "../../support/rings.ts";
 import { holds, PATIENT, requestsTo, serversOf, tagAwayFrom, tagWhere } from "./support.ts";
+import { someOf } from "../../support/explained.ts";
 
 test.serial("random programs get the same replies through a node that holds nothing as from a node's own store", async (t) => {
   // The programs' keys have no tags, so all keys are given one slot.
@@ -156,7 +157,7 @@ test.serial("CLUSTER describes the same ring on every node, and is unknown witho
   const line = (await one!("CLUSTER NODES")).slice(1).split("\n")[0]!;
   t.regex(line, new RegExp(`^${id} localhost:${nodes[0]!.port}@\\d+ myself,master - 0 0 0 connected( \\d+-\\d+)+$`));
   const slot = Number((await one!(`CLUSTER KEYSLOT ${tagWhere((tag) => holds(nodes[0]!, tag))}`)).slice(1));
-  t.true([...line.matchAll(/ (\d+)-(\d+)/g)].some(([, first, last]) => Number(first) <= slot && slot <= Number(last)));
+  t.true(...someOf([...line.matchAll(/ (\d+)-(\d+)/g)], ([, first, last]) => Number(first) <= slot && slot <= Number(last)));
   t.regex(await other!("CLUSTER SHARDS"), new RegExp(`\\$id \\$${id} \\$port :${nodes[0]!.port} `));
   t.regex(await one!("CLUSTER MEET a 1"), /^-ERR unknown subcommand/);
   t.regex(await one!("HELLO"), /\$mode \$cluster /);

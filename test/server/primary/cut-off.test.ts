@@ -10,6 +10,7 @@ import { send } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";
 import { until } from "../../support/nodes.ts";
 import { primaryFirst, startVoters } from "./support.ts";
+import { including } from "../../support/explained.ts";
 
 const REFUSAL = "this node cannot serve: this node reaches no majority of the voters";
 
@@ -97,7 +98,7 @@ longTest("ioredis and node-redis leave a primary that is cut off, also if it is 
   t.is(await nodeRedis.get("k"), "before");
   t.is(nodeRedis.getMasterNode()?.port, next.port);
   await producer.rpush("jobs", "one");
-  t.true((await producer.info("server")).includes(`tcp_port:${next.port}`));
+  t.true(...including(await producer.info("server"), `tcp_port:${next.port}`));
   t.deepEqual(await job, ["jobs", "one"]);
   await until("the subscriber to move", async () => (await producer.publish("news", "hello")) > 0);
   t.deepEqual(await message, ["news", "hello"]);

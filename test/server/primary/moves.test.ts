@@ -16,6 +16,7 @@ import { temporaryFolder } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { put, serversOf, watchAt } from "../forwarding/support.ts";
 import { PRIMARY, primaryFirst, primaryStatus, range, startBehindProxies, startWithPrimary } from "./support.ts";
+import { including } from "../../support/explained.ts";
 
 async function blockedAt(t: ExecutionContext, { port }: { readonly port: number }, count: number): Promise<void> {
   const client = await connectLines(t, port);
@@ -156,7 +157,7 @@ test.serial("clients see no error through a handover, a stop and a leave; pops, 
   t.deepEqual((await Promise.all(pops)).sort(), ["[$jobs $1]", "[$jobs $2]", "[$jobs $3]"]);
   await client("SET end 1");
   await until("the last event", () => events.includes("put end"), [first, last]);
-  t.false(events.includes("reset"));
+  t.false(...including(events, "reset"));
 });
 
 test.serial("a write whose answer is lost is applied once and reported as unknown, and a read is repeated", async (t) => {

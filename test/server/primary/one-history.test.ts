@@ -14,6 +14,7 @@ import { entry, externalStore, openBroker } from "../../net/mqtt/support.ts";
 import { longTest } from "../../support/long.ts";
 import { until, type TestNode } from "../../support/nodes.ts";
 import { allCount, primaryFirst, primaryStatus, range, startVoters } from "./support.ts";
+import { compared } from "../../support/explained.ts";
 
 function connect(t: ExecutionContext, { port }: TestNode): Redis {
   const redis = new Redis({ host: "127.0.0.1", port, retryStrategy: () => null }).on("error", () => undefined);
@@ -61,7 +62,7 @@ longTest("an unanswered payment, sale, transfer, lock, update and move of a job 
   t.deepEqual([await redis.hkeys("lock"), await redis.exists("active")], [["new"], 0]);
 
   const { discardedWrites } = (await primaryStatus(old)).voters!;
-  t.true(discardedWrites > 0);
+  t.true(...compared(discardedWrites, ">", 0));
   t.regex(old.lines.join("\n"), new RegExp(`discarded writes that no majority had confirmed: ${discardedWrites}, for example to "`));
   t.regex((await send(old.url, "GET", "/metrics")).text, new RegExp(`^concord_discarded_writes_total ${discardedWrites}$`, "m"));
   t.regex((await runCommand(status, [`--node=${old.url}`])).stdout, new RegExp(`discarded +${discardedWrites} of this node's writes`));

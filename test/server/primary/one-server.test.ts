@@ -19,6 +19,7 @@ import { holdsAsync } from "../../support/property.ts";
 import { startRing } from "../../support/rings.ts";
 import { put, requestsTo, watchAt } from "../forwarding/support.ts";
 import { PRIMARY, range, startBehindProxies, startWithPrimary } from "./support.ts";
+import { compared } from "../../support/explained.ts";
 
 const CLUSTERS: Readonly<Record<string, (t: ExecutionContext) => Promise<TestNode[]>>> = {
   "three nodes": (t) => startWithPrimary(t, 3),
@@ -145,8 +146,8 @@ test.serial("a pipeline travels as one call, and a script by its SHA", async (t)
     await Promise.all(lines.map(client)),
     range(50).flatMap((at) => [`:${at + 1}`, "+OK", `$${at}`]),
   );
-  t.true((await requestsTo([primary], FORWARD_PATH)) - requests < 50);
-  t.true(primary.proxy.counts.up < 10 * script.length);
+  t.true(...compared((await requestsTo([primary], FORWARD_PATH)) - requests, "<", 50));
+  t.true(...compared(primary.proxy.counts.up, "<", 10 * script.length));
 
   const mixed = await Promise.all(["SET k 1", "INCRBY k x", "LPOP k", "GET k"].map(client));
   t.regex(mixed.join("\n"), /^\+OK\n-ERR .*\n-WRONGTYPE .*\n\$1$/, "an error concerns only its command");

@@ -16,6 +16,7 @@ import { keysUpTo } from "../../support/partitions.ts";
 import { freePorts, serveDuring } from "../../support/ports.ts";
 import { hashAt, RING, ringReport, settled, startRing, writeAtHolders } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
+import { someOf } from "../../support/explained.ts";
 
 const KEYS = keysUpTo(100);
 const PLAIN = { write: () => true };
@@ -99,7 +100,7 @@ test.serial("partitions without a holder in reach are named, and are served agai
   const hash = await send(first!.url, "GET", "/store/hash");
   t.deepEqual([hash.status, /the holders are node3/.test(hash.text)], [503, true]);
   const findings = findingsIn((await send(first!.url, "GET", "/v1/cluster")).json);
-  t.true(findings.some(({ what, isBad }) => isBad && what === `${lost.length} of 8 partitions are unavailable`));
+  t.true(...someOf(findings, ({ what, isBad }) => isBad && what === `${lost.length} of 8 partitions are unavailable`));
   t.regex((await declare(lost)).json.detail, /held by node3, which is down: .*concord forget/);
 
   await send(first!.url, "POST", "/v1/members/forget?name=node3");
@@ -118,7 +119,7 @@ test.serial("a holder that is down leaves its partitions short of copies", async
   await until("node3 to be down", async () => (await statusOf(first!)).partitions.short.length > 0, [first!, second!]);
   t.like((await statusOf(first!)).partitions, { short: here, unavailable: [] });
   const findings = findingsIn((await send(first!.url, "GET", "/v1/cluster")).json);
-  t.true(findings.some(({ what }) => what === `${here.length} of 8 partitions are short of copies`));
+  t.true(...someOf(findings, ({ what }) => what === `${here.length} of 8 partitions are short of copies`));
 });
 
 test.serial("a partitioned node refuses the base protocol, and unpartitioned nodes", async (t) => {

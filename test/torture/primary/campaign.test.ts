@@ -4,6 +4,7 @@ import { PATIENCE_MS } from "../../support/patience.ts";
 import { startNodes } from "./cluster.ts";
 import { ABANDONING_PAUSE, HANDOVER, KILL, STOP } from "./faults.ts";
 import { playRound } from "./round.ts";
+import { compared } from "../../support/explained.ts";
 
 test("a handover, a kill, a pause and a stop of the primary contradict no reply", async (t) => {
   const nodes = await startNodes(t, { count: 3, flags: ["--primary"] });
@@ -17,5 +18,5 @@ test("a handover, a kill, a pause and a stop of the primary contradict no reply"
   } as const;
   const { broken, counts, wasSplit } = await playRound(t, round, (line) => t.log(line));
   t.deepEqual({ broken, wasSplit }, { broken: [], wasSplit: false });
-  t.true(counts.replies >= 500);
+  t.true(...compared(counts.replies, ">=", 500));
 });

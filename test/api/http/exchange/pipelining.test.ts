@@ -18,6 +18,7 @@ import { longTest } from "../../../support/long.ts";
 import { startTestNode, until } from "../../../support/nodes.ts";
 import { holdsAsync } from "../../../support/property.ts";
 import { appResponding } from "../apps.ts";
+import { compared } from "../../../support/explained.ts";
 
 interface Call {
   readonly method: string;
@@ -271,5 +272,6 @@ longTest("many connections cannot queue requests without limit, and a short pipe
 longTest("pipelined reads of two connections take turns", async (t) => {
   const { port, seen } = await startCounting(t, 1);
   await Promise.all(["/a", "/b"].map((path) => exchange(port, [readOf(path).repeat(300)], 300)));
-  t.true(seen.started.indexOf("/b") < seen.started.lastIndexOf("/a") && seen.started.indexOf("/a") < seen.started.lastIndexOf("/b"));
+  t.true(...compared(seen.started.indexOf("/b"), "<", seen.started.lastIndexOf("/a")));
+  t.true(...compared(seen.started.indexOf("/a"), "<", seen.started.lastIndexOf("/b")));
 });

@@ -2,6 +2,7 @@
 import test from "ava";
 import { send, type TestResponse } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
+import { compared, everyOf } from "../../../support/explained.ts";
 
 const PNG = Buffer.from([0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a, 0x00]);
 
@@ -16,7 +17,7 @@ test("a store can be copied to another node, as an array or as lines", async (t)
     { key: "session", value: Buffer.from('"abc"'), ttlMs: 60_000 },
   ]);
   const { text, json } = await send(one.url, "GET", "/store");
-  t.true((json as { key: string; ttl: number }[]).find(({ key }) => key === "session")!.ttl > 30);
+  t.true(...compared((json as { key: string; ttl: number }[]).find(({ key }) => key === "session")!.ttl, ">", 30));
   const lines = text.trim().slice(1, -1).replaceAll(",\n", "\n");
   for (const body of [text, lines]) {
     const other = await startTestNode(t);
@@ -25,7 +26,8 @@ test("a store can be copied to another node, as an array or as lines", async (t)
       const back = other.kv.get(key)!;
       t.deepEqual([back.contentType, Buffer.from(back.value)], [value.contentType, Buffer.from(value.value)], key);
       t.is(back.expiresInMs === undefined, value.expiresInMs === undefined);
-      t.true((back.expiresInMs ?? 60_000) <= 60_000 && (back.expiresInMs ?? 60_000) > 10_000);
+      t.true(...compared(back.expiresInMs ?? 60_000, "<=", 60_000));
+      t.true(...compared(back.expiresInMs ?? 60_000, ">", 10_000));
     }
   }
 });
@@ -73,7 +75,7 @@ test("unknown fields are accepted and reported as ignored", async (t) => {
   const many = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [`${i}`.padEnd(500, "x"), 1]));
   const names = (await ignored("/store", { key: "a", value: 1, ...many })) as string[];
   t.is(names.length, 20);
-  t.true(names.every((name) => name.length <= 61));
+  t.true(...everyOf(names, (name) => name.length <= 61));
   t.deepEqual((await send(url, "DELETE", "/store/key?key=a&force=1")).json.ignored, ["force"]);
 });
 

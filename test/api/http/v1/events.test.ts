@@ -6,6 +6,7 @@ import { createCluster } from "../../../../lib/server/observability/cluster.ts";
 import { send } from "../../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.ts";
+import { compared } from "../../../support/explained.ts";
 
 interface ReceivedEvent {
   readonly id: string;
@@ -192,7 +193,7 @@ test("the history records agreement, repairs and rejections", async (t) => {
   const seen = spans.map(({ is }) => is).filter((is) => is === "same" || is === "away");
   t.deepEqual(seen.slice(-3), ["same", "away", "same"], "the node that started first saw the other as down");
   t.like(history.repairs[0], { peer: again.address, entriesIn: 1, cause: "away" });
-  t.true(history.repairs[0].awayMs > 0);
+  t.true(...compared(history.repairs[0].awayMs, ">", 0));
   t.like((history.minutes as object[]).at(-1), { writes: 1, refused: 1 });
   t.like(history.refusals[0], { status: 413, route: "PUT /v1/kv/{key}", key: "report:1" });
 });

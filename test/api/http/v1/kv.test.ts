@@ -2,6 +2,7 @@
 import test from "ava";
 import { send, type TestResponse, type TestRequestOptions } from "../../../support/http.ts";
 import { startCluster, startQuietPair, startTestNode, until } from "../../../support/nodes.ts";
+import { compared } from "../../../support/explained.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
 type Ask = (method: string, path: string, sent?: TestRequestOptions) => Promise<TestResponse>;
@@ -204,7 +205,8 @@ test.serial("expiry: ttl, remaining time, touch, and removal on all nodes", asyn
     t.is((await from("GET", "/store/key?key=short")).status, 404);
     const { headers, text } = await from("GET", "/v1/kv/long");
     t.is(text, "2");
-    t.true(Number(headers["concord-expires-in"]) > 3.5 && Number(headers["concord-expires-in"]) <= 100.5);
+    t.true(...compared(Number(headers["concord-expires-in"]), ">", 3.5));
+    t.true(...compared(Number(headers["concord-expires-in"]), "<=", 100.5));
   }
   t.is((await ask("POST", "/v1/kv/short/touch?ttl=9")).status, 404, "touch does not revive an expired key");
   await ask("POST", "/v1/kv/long/touch?ttl=none");

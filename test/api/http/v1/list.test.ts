@@ -7,6 +7,7 @@ import { HttpError } from "../../../../lib/net/http/errors.ts";
 import { send } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 import { holds } from "../../../support/property.ts";
+import { compared } from "../../../support/explained.ts";
 
 const key = fc.string({ unit: "grapheme", minLength: 1, maxLength: 30 });
 
@@ -73,7 +74,7 @@ test("values are listed only on request, and a page of large values ends early",
   const full = await send(url, "GET", "/v1/kv?values");
   t.regex(full.text, /"value":1\.0,/);
   t.like(full.json.entries[1], { value: "hi", contentType: "text/plain", encoding: undefined });
-  t.true(full.json.entries[1].expiresIn <= 100);
+  t.true(...compared(full.json.entries[1].expiresIn, "<=", 100));
   const { headers } = await send(url, "GET", "/v1/kv/c");
   t.like(full.json.entries[2], { etag: headers.etag, token: headers["concord-token"] });
   await kv.write([1, 2, 3, 4].map((i) => ({ key: `large${i}`, value: Buffer.alloc(700_000, "x"), contentType: "text/plain" })));

@@ -12,6 +12,7 @@ import { startTestNode } from "../../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.ts";
 import { temporaryFolder } from "../../../support/teardown.ts";
 import { needTool } from "../../../torture/tools.ts";
+import { including } from "../../../support/explained.ts";
 
 needTool("curl");
 
@@ -101,7 +102,7 @@ test("the document states access rights, the base path, and optional bodies", as
   t.teardown(() => mounted.stop());
   const within = (await (await mounted.fetch(new Request("http://inside/kv/openapi.json"))).json()) as OpenApi;
   t.deepEqual(within.servers, [{ url: "/kv" }]);
-  t.true((await (await mounted.fetch(new Request("http://inside/kv/docs"))).text()).includes('href="openapi.json"'));
+  t.true(...including(await (await mounted.fetch(new Request("http://inside/kv/docs"))).text(), 'href="openapi.json"'));
 });
 
 test("the examples work as written", async (t) => {
@@ -127,7 +128,7 @@ test("/docs lists every route and problem kind, without scripts or external reso
   const style = /<style>([\s\S]*?)<\/style>/.exec(text)![1]!;
   const policy = headers["content-security-policy"] as string;
   t.true(policy.startsWith("default-src 'none'; style-src 'sha256-"));
-  t.true(policy.includes(createHash("sha256").update(style).digest("base64")));
+  t.true(...including(policy, createHash("sha256").update(style).digest("base64")));
   t.notRegex(text, /<script|<link|<img|\son\w+=|style=|(?:src|href)="?https?:/i);
   for (const kind of Object.keys(PROBLEM_KINDS)) t.true(text.includes(`id="${kind}"`), kind);
   const ids = new Set(Array.from(text.matchAll(/\sid="([^"]+)"/g), ([, id]) => id));

@@ -14,6 +14,7 @@ import { connect } from "../../../support/patience.ts";
 import { startRing } from "../../../support/rings.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.ts";
 import { connectLines } from "../../redis/resp-client.ts";
+import { compared } from "../../../support/explained.ts";
 
 const VALUES = {
   counter: 5,
@@ -258,7 +259,8 @@ test.serial("members keep their bytes and TTLs, and a stale edit brings nothing 
   t.is(await node.command('HSTRLEN h "\\xff\\x00"'), "(integer) 2");
   const { members, expiresInMs } = (await store.memberPage("h"))!;
   t.like(members[1], { name: binary, value: binary });
-  t.true(members[1]!.expiresInMs! <= 60_001 && expiresInMs! > 60_001);
+  t.true(...compared(members[1]!.expiresInMs!, "<=", 60_001));
+  t.true(...compared(expiresInMs!, ">", 60_001));
 
   const { token } = await store.put("l", ["a", "b"], { type: "list" });
   await node.command("LPOP l");

@@ -11,6 +11,7 @@ import type { KvEvent, KvOperation } from "../../../../lib/core/interface/kv.ts"
 import { readEvents, type StreamEvent } from "../../../../lib/client/sdk/watch.ts";
 import { send } from "../../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
+import { including } from "../../../support/explained.ts";
 
 const typeOf = () => "string" as const;
 
@@ -159,7 +160,7 @@ test("a slow reader gets overrun and is disconnected, and its queue is bounded",
   const text = await readRest(slow);
   t.true(text.length < 1_500, String(text.length));
   t.regex(text, /event: overrun\ndata: .*\n\n$/);
-  t.true(text.includes('"key":"k0"'));
+  t.true(...including(text, '"key":"k0"'));
 });
 
 test("the number of watchers is limited, and a disconnect frees a slot", async (t) => {
