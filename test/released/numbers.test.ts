@@ -6,7 +6,7 @@ import { startTimedNode } from "../support/nodes.ts";
 import { freePort } from "../support/ports.ts";
 import { allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess, type ProcessOptions } from "../support/processes.ts";
-import type { Teardown } from "../support/teardown.ts";
+import { temporaryFolder, type Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { NEWEST, PEER_RELEASES, releasedProgram } from "./releases.ts";
 
@@ -50,14 +50,25 @@ for (const release of PEER_RELEASES)
     t.is((await today.read("kept"))!.expiresInMs, undefined);
   });
 
-test.serial("the last release accepts the version token of an old collection, and today's node deletes all members with it", async (t) => {
+test.serial("an old collection's version token still reads at the last release, and deletes all members after the upgrade", async (t) => {
   ageWithEachBatch(t);
-  const today = await startTimedNode(t);
+  const today = await startTimedNode(t, { pingEveryMs: 1_000 });
+  const options = { peers: [today.url], folder: await temporaryFolder(t) };
   for (let n = 0; n < MANY_RESTARTS; n++) await today.command(`SADD s m${n}`);
-  const old = await new NodeProcess(t, await freePort(), { program: await releasedProgram(t, NEWEST), peers: [today.url] }).start();
-  await waitFor("the old node's copy", async () => (await old.status())?.lastRepair, { nodes: [old] });
-  const path = `/v1/kv/s?token=${(await fetch(`${today.url}/v1/kv/s`)).headers.get("concord-token")}`;
-  t.like(await (await fetch(old.url + path)).json(), { length: MANY_RESTARTS });
-  t.is((await fetch(today.url + path, { method: "DELETE" })).status, 200);
+  const old = await new NodeProcess(t, await freePort(), { ...options, program: await releasedProgram(t, NEWEST) }).start();
+  const isInSync = () => today.kv.status().peers.some(({ status, inSync }) => status === "alive" && inSync === true);
+  await waitFor("the old node's copy", isInSync, { nodes: [old] });
+  const token = () => today.kv.get("s")!.token;
+  const withToken = (url: string, method: string) => fetch(`${url}/v1/kv/s?token=${token()}`, { method });
+  const read = await (await withToken(old.url, "GET")).text();
+  t.is(read.match(/"m\d+"/g)?.length, MANY_RESTARTS, read);
+  t.is((await withToken(today.url, "DELETE")).status, 412);
+
+  const cut = token();
+  await old.end("SIGTERM");
+  const upgraded = await new NodeProcess(t, old.port, options).start();
+  await waitFor("a token with hashes", () => token() !== cut, { nodes: [upgraded] });
+  t.is((await withToken(upgraded.url, "GET")).status, 200);
+  t.is((await withToken(today.url, "DELETE")).status, 200);
   t.is((await fetch(`${today.url}/v1/kv/s`)).status, 404);
 });

@@ -28,8 +28,8 @@ export function besideCollections(value: KvValue, state: KeyState, store: Store)
   };
 }
 
-function tokenOfState(state: KeyState, { options, context }: Store): string {
-  return collectionToken(options.digestKey, state, seenDots(state, context));
+function tokenOfState(state: KeyState, store: Store): string {
+  return collectionToken(store, state, seenDots(state, store.context));
 }
 
 export class CollectionValue implements KvValue {

@@ -153,9 +153,7 @@ export class WriteReceipt implements KvReceipt {
 
   get tokens(): readonly string[] {
     return this.#dots.map((dots, i) =>
-      isOfCollection(dots)
-        ? collectionToken(this.#digestKey, dots.state, dots)
-        : encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots)),
+      isOfCollection(dots) ? collectionToken(dots.store, dots.state, dots) : encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots)),
     );
   }
 

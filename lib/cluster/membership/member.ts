@@ -35,6 +35,8 @@ export class ClusterMember {
   storesStreams = false;
   /** The same for consumer groups. */
   storesGroups = false;
+  /** Assumed until a pong says otherwise, because a wrong guess only fails a read. */
+  readsTokenHashes = true;
   /** Whether it holds a list of voters, and so exchanges no data with a node that has none. */
   needsVoters = false;
   /** The last reported status. Only changes are reported. */

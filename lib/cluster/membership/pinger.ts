@@ -347,6 +347,7 @@ export class Pinger {
     member.storesMembers = pong.extras?.storesMembers === true;
     member.storesStreams = pong.extras?.storesStreams === true;
     member.storesGroups = pong.extras?.storesGroups === true;
+    member.readsTokenHashes = pong.extras?.readsTokenHashes === true;
     member.needsVoters = pong.extras?.needsVoters ?? pong.extras?.hasVoters === true;
     member.answeredPingMs = sentMs;
     // A node of 0.4.0 shows only by its mark that it is leaving.
@@ -432,7 +433,7 @@ export class Pinger {
         reads: NEWEST_MESSAGE,
         storesStreams: true,
         storesGroups: true,
-        ...(kind === "pong" && { takesDeltas: true, storesMembers: true }),
+        ...(kind === "pong" && { takesDeltas: true, storesMembers: true, readsTokenHashes: true }),
       },
     };
   }

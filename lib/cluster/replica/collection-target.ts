@@ -71,8 +71,7 @@ export class CollectionTarget {
   #seenInToken(): readonly Dot[] | undefined {
     const { store, state, operation } = this;
     const { seen, hashes } = operation.collection ?? {};
-    const { digestKey } = store.options;
-    return seen && restoreSeen({ seen, hashes }, { digestKey, state, context: store.context }, operation.write === undefined);
+    return seen && restoreSeen({ seen, hashes }, store, state, operation.write === undefined);
   }
 
   /** Why the key cannot have member entries of this type; undefined if it can. */
@@ -188,7 +187,7 @@ export class CollectionTarget {
     const isChanged = !isSilent || this.operation.write !== undefined;
     // A removal leaves no member with its dot. The token must still cover it, so that another node catches up before it answers.
     const written = writer.entries.length === 0 ? undefined : { incarnation: store.incarnation!, counter: store.counter };
-    const dots: CollectionDots = Object.assign(seenDots(state, store.context, written), { state, result, isChanged });
+    const dots: CollectionDots = Object.assign(seenDots(state, store.context, written), { store, state, result, isChanged });
     return { key, before: this.state.own, after: state.own, gone: [], dots, entries: writer.entries, isSilent };
   }
 }

@@ -81,6 +81,7 @@ export class Copy {
     this.#membership = membership;
     this.#time = time;
     store.removals.limit(options);
+    store.peersReadTokenHashes = () => membership.members().every(({ readsTokenHashes }) => readsTokenHashes);
     this.sketches = new Sketches(store);
     this.#sketchBuilder = new SketchBuilder(this.sketches);
     this.scrubber = new Scrubber(store, this.sketches, now);

@@ -69,6 +69,7 @@ export interface Applied {
 
 /** The `dots` of an operation on a collection: a version vector, with what the client's receipt needs. */
 export type CollectionDots = readonly Dot[] & {
+  readonly store: Store;
   readonly state: KeyState;
   readonly result: CollectionResult | undefined;
   readonly isChanged: boolean;

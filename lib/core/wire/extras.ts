@@ -43,6 +43,8 @@ export interface Extras {
   readonly storesStreams?: boolean | undefined;
   /** In the same messages: it knows consumer groups and binary keys. */
   readonly storesGroups?: boolean | undefined;
+  /** In a pong: the sender knows the hashes in a version token (lib/core/collections/version-token.ts). */
+  readonly readsTokenHashes?: boolean | undefined;
   /** In a push: the receiver has missed changes, and is to repair. In its acknowledgement: it has (lib/cluster/push/push-stream.ts). */
   readonly gap?: number | undefined;
   /** In the acknowledgement of a push: the process that holds the entries, as named in its pings. */
@@ -160,6 +162,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   memberEntries: { number: 111, write: encodeMemberEntries, read: decodeMemberEntries },
   storesStreams: { number: 20, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   storesGroups: { number: 21, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  readsTokenHashes: { number: 22, write: (writer, reads) => writer.uint8(reads ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   gap: { number: 24, write: (writer, gap) => writer.uint32(gap), read: (reader) => reader.uint32() },
   instance: { number: 25, write: (writer, instance) => writer.fixedChars(instance), read: (reader) => reader.fixedChars(8) },
   seen: { number: 26, write: writeContext, read: (reader) => readContext(reader, SEEN_RANGES_MAX) },

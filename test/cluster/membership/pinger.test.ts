@@ -115,7 +115,15 @@ test("pings and pongs carry the node's identity and summary", (t) => {
         address: "a",
         instance: instanceOf("a"),
         summary: MINE,
-        extras: { id: "id-of-a-", reads: NEWEST_MESSAGE, storesStreams: true, storesGroups: true, takesDeltas: true, storesMembers: true },
+        extras: {
+          id: "id-of-a-",
+          reads: NEWEST_MESSAGE,
+          storesStreams: true,
+          storesGroups: true,
+          takesDeltas: true,
+          readsTokenHashes: true,
+          storesMembers: true,
+        },
       },
     },
   ]);

@@ -26,7 +26,6 @@ for (const count of [64, 65, 128, 129, MANY_RESTARTS])
   test(`with ${count} writers, a token appends one element, and deletes all that it has seen`, async (t) => {
     const node = await fill(await createDrivenNode("a"), "list", count);
     const longer = [...(jsonAt(node) as string[]), "new"];
-    t.is(tokenAt(node).includes("="), count > 64);
     await put(node, longer, tokenAt(node));
     t.deepEqual(jsonAt(node), longer);
     const token = tokenAt(node);
@@ -52,7 +51,7 @@ test("an old set gives what a young one gives, unless a member of an omitted wri
       else await put(node, [...new Set([...read.filter((name) => !edited.removed.includes(name)), ...edited.added])], token);
       return (jsonAt(node) as string[] | undefined)?.toSorted();
     };
-    const touchesOmitted = steps.some((step) => Number(step.member.slice(1)) <= count - 64);
+    const touchesOmitted = steps.some((step) => Number(step.member.slice(1)) <= count - 63);
     const young = await play(false);
     const old = await play(true).catch((error: Error) => {
       if (touchesOmitted && REFUSED.message.test(error.message)) return young;
