@@ -35,12 +35,14 @@ async function start(t: ExecutionContext) {
   const [at, backup, target] = [`--node=${node.url}`, join(home, "backup"), join(home, "target")];
   await mkdir(target);
   t.regex(await outcomeOf(t, [], ["backup", backup, at]), /^0 /);
+  t.regex(await outcomeOf(t, [], ["restore", backup, `--data=${join(home, "folder")}`]), /^0 /);
   const writers = (path: string, port: number): string[][] => [
     ["backup", path, at],
     ["export", `--out=${path}`, at],
     ["keygen", path],
     ["certs", `--out=${path}`],
     ["restore", backup, `--data=${path}`],
+    ["restore", join(home, "folder"), `--data=${path}`],
     ["serve", `--port=${port}`, "--peers=", `--data=${path}`],
   ];
   return { at, home, target, writers: writers(join(target, "new"), await freePort()) };

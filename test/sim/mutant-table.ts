@@ -187,7 +187,7 @@ const expiry: readonly Mutant[] = [
   {
     name: "an expired value is removed without a dot",
     file: "lib/core/store/store.ts",
-    find: "const change = this.remove(key, [dot], nowMs);",
+    find: "const change = this.remove(key, [dot], nowMs, false, read(key));",
     replace: `const before = this.read(key);
         const after = remove(before, [dot]);
         if (after.length !== before.length) this.#apply(key, before, after, []);
@@ -266,8 +266,8 @@ const merging: readonly Mutant[] = [
   {
     name: "the older share of a counter wins",
     file: "lib/core/policy/counter.ts",
-    find: "if (share.counter > (joined.get(name)?.counter ?? 0)) joined.set(name, share);",
-    replace: "if (share.counter < (joined.get(name)?.counter ?? Infinity)) joined.set(name, share);",
+    find: "if (share.counter > (joined.get(share.name)?.counter ?? 0)) joined.set(share.name, share);",
+    replace: "if (share.counter < (joined.get(share.name)?.counter ?? Infinity)) joined.set(share.name, share);",
   },
   {
     name: "a resolved key stays in the list of conflicts",

@@ -97,7 +97,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "late-expired-value",
     name: "the checks allow no sweep after the last repair",
     file: "lib/sim/simulate.ts",
-    find: "await run(world, equalMs + NEXT_SWEEP_MS);",
+    find: "await run(world, world.events.nowMs + NEXT_SWEEP_MS);",
     replace: "",
   },
   {

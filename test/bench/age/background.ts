@@ -6,12 +6,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { waitFor } from "../../support/wait.ts";
 import { command, keyAt, runClients, setStep } from "../cluster/clients.ts";
-import { untilQuiet } from "../cluster/usage.ts";
 import { PROGRAM_FLAGS, PROGRAM_USAGE, programOf, runBenchmark, type Program } from "../harness.ts";
 import { line } from "../measure.ts";
 import { statusOf } from "../recovery/systems.ts";
 import { stop, text, type Server } from "../servers.ts";
-import { concord, endOf, LONG_WAIT, secondsFor, startOn, untilScrubbed } from "./single.ts";
+import { concord, endOf, secondsFor, startOn, untilScrubbed } from "./single.ts";
 
 const STORES = [
   { keys: 100_000, bytes: 80 },
@@ -49,20 +48,22 @@ async function measure(plan: Program, home: string, contents: Contents): Promise
     line("  without clients", await secondsFor(work));
   }
   line("restore", await secondsFor(() => concord(plan, "restore", file, `--data=${join(home, "restored")}`)));
+  await stop(server);
+  // After a restart, a single node removes nothing for ten minutes.
+  const fresh = await startOn(plan, join(home, "expiring"));
   const expiryMs = Math.ceil(Date.now() + 2 * fillMs + 3_000);
-  await fill(server, contents, "PXAT", String(expiryMs));
-  await untilQuiet([server]);
-  await sleep(expiryMs - Date.now());
-  const keys = async () => (await statusOf(server)).keys;
+  await fill(fresh, contents, "PXAT", String(expiryMs));
+  await readBeside(fresh, sleep(expiryMs - Date.now()));
+  const keys = async () => (await statusOf(fresh)).keys;
   await waitFor("the first sweep", async () => (await keys()) <= contents.keys);
   print(
     "expiry",
     await readBeside(
-      server,
-      waitFor("the last sweep", async () => (await keys()) === 1, LONG_WAIT),
+      fresh,
+      waitFor("the last sweep", async () => (await keys()) === 1),
     ),
   );
-  await stop(server);
+  await stop(fresh);
 }
 
 /** Resolves with the time that it took. */

@@ -43,7 +43,7 @@ const LOADS: Readonly<Record<string, () => readonly Step[]>> = {
 const QUEUED_JOBS = 100;
 const CLIENTS = 10;
 const ROUNDS = 4;
-const ROUND_MS = 700;
+const ROUND_MS = 800;
 const IDLE_S = 4;
 
 export function run(): Promise<void> {

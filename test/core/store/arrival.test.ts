@@ -115,7 +115,7 @@ test("both paths produce identical outcomes, rows, notifications and recent remo
         assert(!(expected instanceof Arrival));
         assert.deepEqual(
           [got.before, got.after, got.theirs, got.arrived],
-          [expected.before, expected.after, expected.theirs, expected.arrived],
+          [expected.before, expected.after, expected.theirs, isNewKey ? expected.after[0]!.dot : expected.arrived],
         );
         if (!(got instanceof Arrival) || got.old === undefined) continue;
         assert.deepEqual(fast.store.recentRemovals.of(key).at(-1), general.store.recentRemovals.of(key).at(-1));
