@@ -151,7 +151,8 @@ export class Puller {
     const lacking = peerCount - this.#store.count;
     if (entriesIn === 0 || pull.hasMoreWindows) return { ...progress, entriesExpected: lacking > 0 ? entriesIn + lacking : undefined };
     // Keys that are written during the repair arrive again, so there may be more entries than the peer has.
-    const left = Math.min(pull.entriesLeft, peerCount > entriesIn ? peerCount - entriesIn : Infinity);
+    // A rebuilt peer shows only a part of its context, which promises too few.
+    const left = Math.min(Math.max(pull.entriesLeft, lacking), peerCount > entriesIn ? peerCount - entriesIn : Infinity);
     if (left === 0) return progress;
     return { ...progress, entriesExpected: entriesIn + left, leftMs: Math.round(((monotonicMs - startedMs) * left) / entriesIn) };
   }

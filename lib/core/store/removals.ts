@@ -132,10 +132,10 @@ export class RecentRemovals {
   }
 }
 
-/** Copies the value, so that it does not keep a larger buffer alive. */
+/** Copies the value, so that it does not keep a larger buffer alive. A small Buffer would keep 8 KiB of Node's pool. */
 function rememberedOf({ writer, stamp, contentType, value }: Written): Written {
   const isSmall = value !== undefined && value.length <= REMEMBERED_BYTES_MAX;
-  return { writer, stamp, contentType, value: isSmall ? Buffer.from(value) : undefined };
+  return { writer, stamp, contentType, value: isSmall ? new Uint8Array(value) : undefined };
 }
 
 /** The record may end before its value. */

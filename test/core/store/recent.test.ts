@@ -9,7 +9,7 @@ import { RecentDeletions } from "../../../lib/core/store/recent.ts";
 import { RecentRemovals } from "../../../lib/core/store/removals.ts";
 import { Ring } from "../../../lib/core/data/ring-buffer.ts";
 import { holds } from "../../support/property.ts";
-import { dots } from "../../support/stores.ts";
+import { dots, json, openTestStore } from "../../support/stores.ts";
 
 const [a1, a2, a3, a4, a5, a6] = dots("aaaaaaaa", 1, 2, 3, 4, 5, 6) as [Dot, Dot, Dot, Dot, Dot, Dot];
 
@@ -150,4 +150,11 @@ test("removals: packed removals behave like decoded ones, for any key and value 
       }
     }),
   );
+});
+
+test("a remembered value keeps only its own bytes alive", async (t) => {
+  const { store } = await openTestStore("a");
+  store.put("k", json("123"), 1);
+  store.remove("k", undefined, 1);
+  t.is(store.recentRemovals.of("k")[0]!.written!.value!.buffer.byteLength, 3);
 });
