@@ -82,8 +82,8 @@ test("a conditional create that got too few copies during a partition succeeds w
   t.regex(refused.hint ?? "", /Concord-Token/);
   await t.throwsAsync(
     connect(cluster.nodes[0]!.url).put("lock", "mine", options),
-    { code: "condition-failed" },
-    "the same call from another client fails",
+    { code: "unavailable", message: /the condition does not hold on this node/ },
+    "the same call from another client fails, and one node is no quorum for a 412",
   );
   cluster.heal();
   await allUp(cluster.nodes);

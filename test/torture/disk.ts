@@ -40,7 +40,7 @@ const VALUE_CHARS = 3_000;
 const LARGE_CHARS = 300_000;
 const LARGE_EVERY = 5;
 const LAST_LINE =
-  /^concord serve: (the node has stopped: )?(the (disk that holds .* is full|storage in .* failed) \(.*\): .* start this node again|the data in .* is damaged)/;
+  /^concord serve: (the node has stopped: )?(the (disk that holds .* is full|storage in .* failed) \(.*\): .* start this node again|the data in .* is damaged|too many files are open .* ulimit -n)/;
 
 export async function run(seeds: Seeds): Promise<DiskFigures> {
   const { from, log } = seeds;
