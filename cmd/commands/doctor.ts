@@ -111,7 +111,9 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
   try {
     // These routes answer at once, also while requests for keys wait for a primary.
     const [ping, primary, reads, writes] = await Promise.all([get("/ping"), get("/primary"), probe("GET"), probe("DELETE")]);
-    return { reads, writes, isReached: ping?.text.includes('"pong"') === true, isPrimary: primary?.status === 200 };
+    // A proxy may pass on only the routes of clients.
+    const isReached = reads !== "not reached" || ping?.text.includes('"pong"') === true;
+    return { reads, writes, isReached, isPrimary: primary?.status === 200 };
   } finally {
     client.close();
   }
