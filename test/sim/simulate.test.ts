@@ -124,3 +124,7 @@ test("random streams are reproducible by label, independent and uniform", (t) =>
   );
   t.true(...everyOf(draw(prng), (value) => Number.isInteger(value) && value >= 0 && value < 2 ** 32));
 });
+
+test("the deletions that a full repair names do not make it too costly", async (t) => {
+  for (const from of [241_893_584, 241_893_593]) t.deepEqual((await runSeeds({ from, count: 1 })).failed, []);
+});

@@ -11,6 +11,7 @@ import { join } from "node:path";
 const PACKAGES: Readonly<Record<string, string>> = {
   browser: "chromium",
   etcd: "etcd-server",
+  go: "golang-go",
   ip: "iproute2",
   mosquitto_pub: "mosquitto-clients",
   promtool: "prometheus",

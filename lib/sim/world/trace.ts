@@ -62,10 +62,12 @@ function onRepairEnded(world: World, name: string, view: Observer, receipt: Repa
 const SMALL_STORE_ENTRIES = 20;
 
 /** Only a full repair fetches entries that the node has. A wrong sketch may force one. A ring reports the sum of several repairs. */
-function isTooCostly({ plan }: World, { kind, result, entriesIn, differences }: RepairReceipt): boolean {
+function isTooCostly({ plan, ledger }: World, { kind, result, entriesIn, differences }: RepairReceipt): boolean {
   if (kind !== "full" || result !== "joined" || plan.ring !== undefined || plan.faults.some((fault) => fault.kind === "stale-sketch"))
     return false;
-  return entriesIn > 1.2 * differences + SMALL_STORE_ENTRIES;
+  // A peer also names each deletion that it remembers, so that the node can pass it on. Those are entries, but no differences.
+  const deletions = Math.min(plan.settings.recentDeletionsMax, ledger.records.filter(({ sibling }) => sibling === undefined).length);
+  return entriesIn > 1.2 * differences + deletions + SMALL_STORE_ENTRIES;
 }
 
 const REASONS = [
