@@ -3,7 +3,8 @@ import test from "ava";
 import { Pace, Slice } from "../../lib/core/pace.ts";
 import { Scrub } from "../../lib/core/store/scrub.ts";
 import { SCRUB_AT_OPEN_BYTES_MAX } from "../../lib/core/store/store-open.ts";
-import { createDrivenNode } from "../support/driven-nodes.ts";
+import { createClock } from "../support/deterministic.ts";
+import { createDrivenNode, flushMicrotasks } from "../support/driven-nodes.ts";
 
 const MIB = 1024 * 1024;
 
@@ -77,4 +78,29 @@ test("a store with few values but many bytes is scrubbed after it has opened", a
     const { node } = await createDrivenNode("a", { storage });
     t.is(node.replica.scrubber.isRunning, more > 0);
   }
+});
+
+test("a sweep rests after each slice, except after one that had to keep up with writers", async (t) => {
+  const rests: (() => void)[] = [];
+  const pace = new Pace(
+    () => 0,
+    () => new Promise((resolve) => rests.push(resolve)),
+  );
+  const clock = createClock();
+  const { node, kv } = await createDrivenNode("a", { clock, timing: { pace } });
+  const write = (prefix: string, length: number, ttlMs: number) =>
+    kv.write(Array.from({ length }, (_, n) => ({ key: prefix + n, value: Buffer.from("1"), ttlMs })));
+  const sweptUntilNextRest = async () => {
+    await flushMicrotasks();
+    const { count } = node.replica.store;
+    rests.pop()!();
+    await flushMicrotasks();
+    return count - node.replica.store.count;
+  };
+  await write("expiring", 2_000, 1);
+  clock.advance(2_000);
+  node.tick();
+  t.is(await sweptUntilNextRest(), 256);
+  await write("lasting", 300, 60_000);
+  t.is(await sweptUntilNextRest(), 300 + 256);
 });

@@ -103,7 +103,7 @@ export interface DrivenNodeOptions extends TestReplicaOptions {
   /** Without a network, sent messages are only recorded. */
   readonly network?: MemoryNetwork;
   readonly onWatcherError?: (error: unknown) => void;
-  readonly timing?: Pick<NodeDeps, "defer" | "later">;
+  readonly timing?: Pick<NodeDeps, "defer" | "later" | "pace">;
   /** Rules in the syntax of `--merge`. */
   readonly merge?: readonly string[];
 }

@@ -38,6 +38,9 @@ import { Reservations } from "./reservations.ts";
 /** Backpressure: further inputs are rejected as `overloaded`. At 1 KB each, a full inbox takes about 16 MB. */
 export const INBOX_MAX = 16_384;
 
+/** After this many writes a sweep takes a longer slice, to keep up. A rest as well would make each next slice longer still. */
+const HURRIED_FROM_WRITES = 256;
+
 export interface NodeDeps {
   readonly replica: Replica;
   readonly storage: Storage;
@@ -96,6 +99,7 @@ export class Node {
   #isScheduled = false;
   #stopped: Error | undefined;
   #hasFailed = false;
+  #writesSinceSlice = 0;
   readonly #onIdle: (() => void)[] = [];
 
   constructor(deps: NodeDeps, listeners: NodeListeners = {}) {
@@ -259,6 +263,7 @@ export class Node {
 
   #enqueue(queued: Queued): void {
     if (isRequest(queued.input)) this.noteRequest();
+    if (queued.input.type === "write") this.#writesSinceSlice += queued.input.operations.length;
     if (!this.#hasFailed) (this.#primary !== undefined && isUrgent(queued.input) ? this.#urgent : this.#inbox).push(queued);
     this.#schedule();
   }
@@ -342,7 +347,9 @@ export class Node {
   #continueAfter(tookMs: number): void {
     const resume = (): void => this.#resumeLater({ input: { type: "continue" } });
     const { placement, repairingWith } = this.replica;
-    if (this.#deps.pace === undefined || repairingWith !== undefined || !placement.hasBackgroundWork) resume();
+    const isHurried = repairingWith !== undefined || this.#writesSinceSlice >= HURRIED_FROM_WRITES;
+    this.#writesSinceSlice = 0;
+    if (this.#deps.pace === undefined || isHurried || !placement.hasBackgroundWork) resume();
     else void this.#deps.pace.rest(tookMs).then(resume);
   }
 
