@@ -48,8 +48,9 @@ export function memoryBytes({ child }: Server): number {
   return 1_024 * Number(/^RssAnon:\s*(\d+)/m.exec(readFileSync(`/proc/${child.pid}/status`, "latin1"))?.[1]);
 }
 
+/** Includes what it has sent. `write_bytes` counts a whole folio of the page cache for each page, several times what the disk gets. */
 export function writtenBytes({ child }: Server): number {
-  return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${child.pid}/io`, "latin1"))?.[1]);
+  return Number(/^wchar: (\d+)/m.exec(readFileSync(`/proc/${child.pid}/io`, "latin1"))?.[1]);
 }
 
 /** The allocated size of all files in the folder. */
