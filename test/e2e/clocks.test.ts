@@ -8,6 +8,7 @@ import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { createSetClock, type SetClock } from "../torture/clock-wrap.ts";
+import { satisfying } from "../support/explained.ts";
 
 const HOUR_S = 3_600;
 const SESSION_S = 1_800;
@@ -42,7 +43,7 @@ test("TTLs stay correct when a node restarts with a clock that is off by an hour
       first.lines.join("\n"),
     );
     const matchesOffset = (aheadMs = 0): boolean => Math.abs(aheadMs - offsetS * 1_000) < 10_000;
-    t.true(matchesOffset((await first.client.status()).clock?.aheadMs));
+    t.true(...satisfying((await first.client.status()).clock?.aheadMs, matchesOffset));
     const peerOffsets = async () => Object.values((await second.client.status()).clock?.peersAheadMs ?? {});
     await waitFor("the peer to report the clock offset", async () => (await peerOffsets()).some(matchesOffset), { nodes });
   }

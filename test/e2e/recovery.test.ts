@@ -16,6 +16,7 @@ import {
 } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
+import { including } from "../support/explained.ts";
 
 test.serial("a restart within the ping interval loses nothing, even if the node restarts empty", async (t) => {
   const { nodes } = await startProcessCluster(t, { count: 2, memory: true, pingfreq: 30, timeout: 30 });
@@ -72,7 +73,7 @@ test.serial("after a partition, both sides' writes and deletions are kept, and b
   const content = await sameData(nodes, 20 - 2 + 40 + 1);
   t.is(content["shared3"], undefined);
   t.is(content["shared4"], undefined);
-  t.true(content["both"] === "of one" || content["both"] === "of two");
+  t.true(...including<unknown>(["of one", "of two"], content["both"]));
   for (const { key, value } of [...pairs("one", 20), ...pairs("two", 20)]) t.is(content[key], value);
 });
 

@@ -23,7 +23,7 @@ import { plainEnvironment } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { readText, unlessStalled } from "./test-lesson.ts";
-import { compared } from "../support/explained.ts";
+import { compared, related } from "../support/explained.ts";
 
 const MODELS = { Service, PodDisruptionBudget, StatefulSet };
 const OBJECTS = parseAllDocuments(readText("examples/kubernetes/concord.yaml")).map((one) => one.toJS() as { kind: keyof typeof MODELS });
@@ -164,7 +164,7 @@ async function play(t: ExecutionContext, commands: readonly string[], whenReady?
     async delete(names) {
       const [kind, name = ""] = names[0]!.split("/");
       if (kind === "statefulset") hasController = false;
-      if (kind === "persistentvolumeclaim" && t.true(checked.has(name))) rmSync(join(home, name), { recursive: true });
+      if (kind === "persistentvolumeclaim" && t.true(...related(checked, "has", name))) rmSync(join(home, name), { recursive: true });
       if (!running.has(name)) return;
       await stop(name);
       if (hasController) start(name);

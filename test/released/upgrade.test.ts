@@ -10,6 +10,7 @@ import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { readCollections, writeCollections } from "./collections.ts";
 import { BEFORE_COLLECTIONS, PEER_RELEASES, releasedProgram } from "./releases.ts";
+import { including } from "../support/explained.ts";
 
 /** Computes each node's flags from the addresses of all nodes. */
 type Layout = (urls: readonly string[]) => readonly { readonly peers?: readonly string[]; readonly extra?: readonly string[] }[];
@@ -108,6 +109,6 @@ for (const release of sinceSecond) {
     const written = await fetch(`${old.url}/v1/kv/pushed?w=3`, { method: "PUT", body: "1" });
     t.is(written.status, 503, "the joining node acknowledges nothing");
     t.deepEqual(Object.keys(await contentOf(joiner)), []);
-    t.true("before" in (await contentOf(old)));
+    t.true(...including(Object.keys(await contentOf(old)), "before"));
   });
 }

@@ -17,7 +17,7 @@ test.serial("a stop passes on a pair that POST /replicate has stored since the y
   await untilMayStop(nodes);
   await fetch(`${nodes[0]!.url}/replicate`, { method: "POST", body: '{"key":"late","value":1}' });
   await nodes[0]!.stop();
-  t.true(nodes[1]!.kv.get("late") !== undefined || nodes[0]!.whyKeepFolder().length > 0);
+  t.true(nodes[1]!.kv.get("late") !== undefined || nodes[0]!.whyKeepFolder().length > 0, "the only copy of a write may be deleted");
 });
 
 /** Each write first awaits `delay`. */

@@ -17,6 +17,7 @@ import { Network } from "../../lib/sim/world/network.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { StoreObserver } from "../../lib/sim/checks/store-observer.ts";
 import { World } from "../../lib/sim/world/world.ts";
+import { related } from "../support/explained.ts";
 
 interface Fixture {
   readonly world: World;
@@ -104,7 +105,7 @@ test("a value lost to disk damage may return in the same batch that records the 
   store.merge(entry, new Context(), EPOCH_MS);
   await flush();
   t.is(world.failure, undefined);
-  t.true(store.context.has(dot));
+  t.true(...related(store.context, "has", dot));
 });
 
 test("nodes count as equal only once their state is durable", async (t) => {

@@ -7,6 +7,7 @@ import { rowsOfContext } from "../../lib/core/rows/context-rows.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { hasChunkRow, holdsChunkRows } from "../../lib/storage/chunk-rows.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { someOf } from "../support/explained.ts";
 
 const PLACES = { "a store": "", "a point": POINT, "the last partition": prefixOf(255) };
 
@@ -20,6 +21,6 @@ for (const [place, prefix] of Object.entries(PLACES))
       const isChunked = ranges === 17;
       t.deepEqual([hasChunkRow(rows), hasChunkRow(RowPack.of(rows)), holdsChunkRows(storage)], [isChunked, isChunked, isChunked]);
       const removals = rows.map(({ key }) => ({ key, value: undefined }));
-      t.false(hasChunkRow(removals) || hasChunkRow(RowPack.of(removals)));
+      t.false(...someOf([removals, RowPack.of(removals)], hasChunkRow));
     }
   });

@@ -148,7 +148,7 @@ test("folder: stays locked during writes, and is released on close", async (t) =
   for (let attempt = 0; attempt < 3; attempt++) {
     const line = await startChild(t, "hold", folder).next();
     t.like(line, { refused: "locked" });
-    t.true(line !== undefined && "message" in line && line.message.includes(`process ${process.pid}`));
+    t.true(line !== undefined && "message" in line && line.message.includes(`process ${process.pid}`), JSON.stringify(line));
   }
   writing = false;
   await writes;

@@ -16,6 +16,7 @@ import { clusterKeyFile, READ_TOKEN, tokenFile } from "../support/secrets.ts";
 import { waitFor } from "../support/wait.ts";
 import { button, keyRow } from "./open-stage.ts";
 import { findVisualFaults } from "./visual-faults.ts";
+import { compared } from "../support/explained.ts";
 
 const BOLD = "<b>bold<img src=x onerror=alert(3)>";
 const HTML = "<img src=x onerror=alert(1)><script>alert(2)</script>";
@@ -242,7 +243,7 @@ test.serial("with 100,000 keys, the keyboard reaches the last one and only visib
     await page.keyboard.press("End");
     await until("more is read", async () => (await page.getByRole("treeitem").last().getAttribute("id")) !== before);
   }
-  t.true((await page.getByRole("treeitem").count()) < 100);
+  t.true(...compared(await page.getByRole("treeitem").count(), "<", 100));
   await page.getByLabel("Search the keys").fill("k09999*");
   await keyRow(page, "k099999").waitFor();
   await page.keyboard.press("Tab");
@@ -324,12 +325,12 @@ test.serial("the page lists the keys on which two nodes differ", async (t) => {
   one.tick();
   await verdict.getByText(/has been out of sync with/).waitFor();
   await button(page, "Show differences").click();
-  const compared = page.locator(".compared");
-  await compared.getByText("the peer would receive").waitFor();
-  t.is(await compared.locator("dd").textContent(), "only/here");
-  await compared.getByRole("button", { name: /^Copy the command/ }).click();
+  const comparison = page.locator(".compared");
+  await comparison.getByText("the peer would receive").waitFor();
+  t.is(await comparison.locator("dd").textContent(), "only/here");
+  await comparison.getByRole("button", { name: /^Copy the command/ }).click();
   await button(page, "Copied").waitFor();
-  t.is(await page.evaluate<string>("navigator.clipboard.readText()"), (await compared.locator("code").textContent())!);
+  t.is(await page.evaluate<string>("navigator.clipboard.readText()"), (await comparison.locator("code").textContent())!);
   t.is(other.kv.get("only/here"), undefined, "the comparison changed nothing");
   t.deepEqual(faults, []);
 });
@@ -527,7 +528,7 @@ test("a key is edited and a conflict resolved by keyboard alone, and no line of 
   const boxesOf = async (selector: string) =>
     Promise.all((await page.locator(selector).all()).map(async (one) => (await one.boundingBox())!));
   const [lines, labels] = [await boxesOf(".history .line"), await boxesOf(".history g[transform] text")];
-  t.true(Math.max(...lines.map(({ x, width }) => x + width)) < Math.min(...labels.filter(Boolean).map(({ x }) => x)));
+  t.true(...compared(Math.max(...lines.map(({ x, width }) => x + width)), "<", Math.min(...labels.filter(Boolean).map(({ x }) => x))));
   await button(page, "Keep this one").first().press("Enter");
   await focused("section.card");
   t.deepEqual(faults, []);

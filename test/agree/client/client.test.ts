@@ -6,6 +6,7 @@ import type { EtcdOptions } from "../../../lib/agree/client/gateway.ts";
 import { prefixEnd, type WatchEvent } from "../../../lib/agree/client/messages.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { freePorts } from "../../support/ports.ts";
+import { propertyOf } from "../../support/explained.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd(["--bcrypt-cost=4"])));
@@ -63,7 +64,7 @@ test.serial("oversized requests and compacted revisions are told apart from outa
 test.serial("a write that could not be sent goes to the next address", async (t) => {
   const closed = `http://127.0.0.1:${(await freePorts(1))[0]}`;
   t.is(await failure(t, connect(t, { endpoints: [closed] }).txn(put("f"))), "not-sent");
-  t.true((await connect(t, { endpoints: [closed, etcd.url] }).txn(put("f"))).succeeded);
+  t.true(...propertyOf(await connect(t, { endpoints: [closed, etcd.url] }).txn(put("f")), "succeeded"));
 });
 
 test.serial("a watch reports past and new changes, and ends with its signal", async (t) => {
@@ -115,11 +116,11 @@ test.serial("the client logs in, and logs in again when its token has become inv
   t.is(await failure(t, etcd.client.range({ key: "auth" })), "denied");
   const wrong = connect(t, { endpoints: [etcd.url], credentials: { user: "root", password: "wrong" } });
   t.is(await failure(t, wrong.range({ key: "auth" })), "denied");
-  t.true((await client.txn(put("auth"))).succeeded);
+  t.true(...propertyOf(await client.txn(put("auth")), "succeeded"));
   // Setting a password invalidates the user's tokens.
   const login = await fetch(`${etcd.url}/v3/auth/authenticate`, { method: "POST", body: '{"name":"root","password":"secret"}' });
   const headers = { authorization: ((await login.json()) as { token: string }).token };
   const change = await fetch(`${etcd.url}/v3/auth/user/changepw`, { method: "POST", headers, body: '{"name":"root","password":"secret"}' });
   t.is(change.status, 200);
-  t.true((await client.txn(put("auth"))).succeeded);
+  t.true(...propertyOf(await client.txn(put("auth")), "succeeded"));
 });

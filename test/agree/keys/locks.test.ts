@@ -12,7 +12,7 @@ import { connect } from "../../support/patience.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { startLossyProxy } from "./support.ts";
-import { compared, everyOf } from "../../support/explained.ts";
+import { compared, everyOf, satisfying } from "../../support/explained.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd()));
@@ -128,7 +128,7 @@ test.serial("a lone node grants any name, and its fencing numbers grow across a 
     await lock.release();
     await node.stop();
   }
-  t.true(Number.isSafeInteger(fences[0]));
+  t.true(...satisfying(fences[0], Number.isSafeInteger));
   t.true(...compared(fences[1]!, ">", fences[0]!));
 });
 

@@ -15,6 +15,7 @@ import { longTest } from "../../support/long.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 import { grpcClient, type GrpcClient } from "./support.ts";
+import { propertyOf } from "../../support/explained.ts";
 
 const kvStore = (t: ExecutionContext, node: TestNode): GrpcClient => grpcClient(t, node.port, "kvstore.proto", "kvstore.KvStore");
 const clusterNode = (t: ExecutionContext, node: Pick<TestNode, "port">): GrpcClient =>
@@ -64,7 +65,7 @@ test("Put and Get return the value, its writer, and vector clocks that reflect c
   t.deepEqual([...(await call("Get", { key: "bin" })).versions[0].data], [0xff, 0]);
   t.deepEqual(await call("Get", { key: "none" }), { versions: [], error_message: "key not found" });
   const refused = await call("Put", { key: "x".repeat(2_000), value: "v" });
-  t.false(refused.success);
+  t.false(...propertyOf(refused, "success"));
   t.regex(refused.error_message, /key/);
 });
 
@@ -246,7 +247,7 @@ test("shutdown finishes the running call, and sends streaming clients to another
   const stopped = node.stop();
   t.is(((await parted) as [ServiceError])[0].code, status.UNAVAILABLE);
   release();
-  t.true((await writing).success);
+  t.true(...propertyOf(await writing, "success"));
   await stopped;
   t.deepEqual(statuses, ["SERVING", "NOT_SERVING"]);
   t.is(await codeOf(kv.call("Get", { key: "k" })), "UNAVAILABLE");

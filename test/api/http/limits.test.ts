@@ -40,7 +40,7 @@ test("connections with unfinished headers or no data are closed by our limits, a
   const tooLate = setTimeout(() => t.fail("a connection is still open"), 50_000);
   t.teardown(() => clearTimeout(tooLate));
   for (const { text } of await Promise.all(attacks.map((attack) => sendRaw(url, attack)))) {
-    t.true(text === "" || text.startsWith("HTTP/1.1 408"));
+    t.regex(text, /^$|^HTTP\/1\.1 408/);
   }
 });
 

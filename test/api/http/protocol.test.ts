@@ -10,6 +10,7 @@ import { send, sendRaw, untilHeadersTimeOut } from "../../support/http.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor } from "../../support/secrets.ts";
 import { appResponding } from "./apps.ts";
+import { related } from "../../support/explained.ts";
 
 const PING = "*1\r\n$4\r\nPING\r\nQUIT\r\n";
 
@@ -64,7 +65,7 @@ for (const isTls of [false, true]) {
     const socket = await open(t, port, isTls);
     socket.write(`PUT /v1/kv/k HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-length: ${value.length}\r\n\r\n${value}`);
     t.regex(await readAll(socket), /^HTTP\/1\.1 200 /);
-    t.true(Buffer.from(value).equals(kv.get("k")!.value));
+    t.true(...related(Buffer.from(value), "equals", kv.get("k")!.value));
   });
 }
 

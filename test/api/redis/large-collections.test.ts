@@ -110,7 +110,7 @@ test("a page of keys ends early if their values are large, and KEYS and FLUSHDB 
   t.teardown(() => client.disconnect());
   for (let i = 0; i < 20; i++) await client.set(`k${i}`, Buffer.alloc(1_000_000, 0xff));
   const [cursor, keys] = await client.scan(0, "COUNT", 1_000);
-  t.true(cursor !== "0");
+  t.not(cursor, "0");
   t.true(...compared(keys.length, "<", 20));
   t.is((await client.keys("*")).length, 20);
   await client.flushdb();

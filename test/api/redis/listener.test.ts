@@ -9,7 +9,7 @@ import { send, sendRaw } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, secretFile, TOKEN_LINES, WRITE_TOKEN } from "../../support/secrets.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, satisfying } from "../../support/explained.ts";
 
 const PING = "*1\r\n$4\r\nPING\r\n";
 const HTTP = "GET /ping HTTP/1.1\r\nhost: localhost\r\n";
@@ -259,9 +259,9 @@ test.serial("partly written replies arrive whole and in order while other client
   await slow.roundTrip(PING);
   slow.socket.pause();
   const all = slow.roundTrip((get(0) + get(1)).repeat(100) + PING, "+PONG\r\n");
-  for (let i = 0; i < 5; i++) t.true((await other.roundTrip(get(2), "c\r\n")) === answer(2));
+  for (let i = 0; i < 5; i++) t.true(...satisfying(await other.roundTrip(get(2), "c\r\n"), (text) => text === answer(2)));
   slow.socket.resume();
-  t.true((await all) === `${(answer(0) + answer(1)).repeat(100)}+PONG\r\n`);
+  t.true(...satisfying(await all, (text) => text === `${(answer(0) + answer(1)).repeat(100)}+PONG\r\n`));
 });
 
 test.serial("a partial command is not corrupted by the packets of other clients", async (t) => {

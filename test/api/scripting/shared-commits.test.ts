@@ -18,6 +18,7 @@ import { createDrivenCluster, createDrivenNode, flushMicrotasks } from "../../su
 import { longTest } from "../../support/long.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
+import { related } from "../../support/explained.ts";
 
 /** One command, or the commands of a MULTI. */
 type Request = readonly (readonly string[])[];
@@ -172,7 +173,7 @@ test.serial("a backlog that exceeds a push is cut between two writes", async (t)
     [...counts].filter((count) => count % 3 !== 0),
     [],
   );
-  t.true(counts.has(12));
+  t.true(...related(counts, "has", 12));
 });
 
 test.serial("a script is charged only for its last run, and runs at most twice beside scripts that are aborted", async (t) => {

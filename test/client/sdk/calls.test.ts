@@ -93,7 +93,8 @@ test("list pages through all keys with a prefix, with or without values", async 
     values.push(value);
   }
   t.is(values.length, 1_500);
-  for await (const { value, bytes } of store.list({ prefix: "p/0", values: false })) t.true(value === undefined && bytes <= 3);
+  for await (const { value, bytes } of store.list({ prefix: "p/0", values: false }))
+    t.true(value === undefined && bytes <= 3, JSON.stringify({ value, bytes }));
   for await (const { value, contentType } of store.list({ prefix: "q" })) t.deepEqual([value, contentType], [Uint8Array.of(1, 255), "x/y"]);
   for await (const { key } of store.list()) {
     t.is(key, "p/0000");

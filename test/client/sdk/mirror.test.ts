@@ -4,7 +4,7 @@ import { ClientError, type Mirror } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { CLOSED_URL } from "./support.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, related } from "../../support/explained.ts";
 
 function shown(mirror: Mirror<unknown>): Record<string, unknown> {
   return Object.fromEntries([...mirror].sort());
@@ -61,8 +61,8 @@ test("a mirror keeps its contents and reports its state during a failover", asyn
   await first!.stop();
   await connect(second!.url).put("k2", 2);
   await until("it follows the second", () => mirror.get("k2") === 2 && mirror.state === "live", [second!]);
-  t.true(seen.has("reconnecting"));
-  t.false(sizes.has(0));
+  t.true(...related(seen, "has", "reconnecting"));
+  t.false(...related(sizes, "has", 0));
   mirror.close();
 });
 

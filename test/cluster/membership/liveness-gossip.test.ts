@@ -56,7 +56,8 @@ test("in a small cluster all members are neighbours; in a large one a few are, a
     const ids = idsOf(count);
     const near = new Map(ids.map((id) => [id, neighboursOf(id, ids)!]));
     t.true(...everyOf([...near.values()], ({ pinged }) => pinged.size === Math.ceil(Math.log2(count)) && !pinged.has("")));
-    for (const [id, { pinged, all }] of near) for (const other of pinged) t.true(all.has(other) && near.get(other)!.all.has(id));
+    for (const [id, { pinged, all }] of near)
+      for (const other of pinged) t.true(all.has(other) && near.get(other)!.all.has(id), `${id} and ${other}`);
     let reached = new Set(["0000"]);
     let steps = 0;
     for (; reached.size < count; steps++) reached = new Set([...reached].flatMap((id) => [id, ...near.get(id)!.all]));

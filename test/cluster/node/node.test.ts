@@ -21,7 +21,7 @@ import {
 } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { everyOf } from "../../support/explained.ts";
+import { everyOf, propertyOf } from "../../support/explained.ts";
 
 const put = (key: string, text = "1"): Operation => ({ key, write: json(text) });
 
@@ -51,7 +51,7 @@ test("nothing is sent, acknowledged or published, and no dot leaves the node, be
   );
   t.deepEqual([written.value, held.sent, held.changed, held.kv.get("k")], [undefined, [], [], undefined]);
   await held.storage.release();
-  t.true(written.value?.ok);
+  t.true(...propertyOf(written.value, "ok"));
   t.deepEqual(held.changed, ["k"]);
   t.deepEqual(
     held.sent.map(({ to, message }) => [to, message.kind]),
@@ -137,13 +137,13 @@ test("a full inbox rejects new inputs, and accepts them again once it has draine
   // During a disk write the open batch fills first, and then the inbox.
   for (let n = 0; n < BATCH_INPUTS_MAX + INBOX_MAX; n++) void held.node.write([put(`k${n % 100}`)], 1);
   const refused = await held.node.write([put("late")], 1);
-  t.true(!refused.ok && refused.error.code === "overloaded" && refused.copies === 0);
+  t.like(refused, { ok: false, error: { code: "overloaded" }, copies: 0 });
   const replies: (Message | undefined)[] = [];
   held.node.receive("b", await pushFrom("b", "k"), (reply) => replies.push(reply));
   t.deepEqual(replies, [undefined]);
   t.is(held.node.backlog.inbox, INBOX_MAX);
   await held.storage.stopHolding();
-  t.true((await held.node.write([put("late")], 1)).ok);
+  t.true(...propertyOf(await held.node.write([put("late")], 1), "ok"));
   t.is(held.kv.get("late")?.siblings, 1);
 });
 
@@ -187,7 +187,7 @@ test("an error other than ConcordError counts as a storage failure", async (t) =
   await flushMicrotasks();
   await held.storage.fail(new TypeError("a bug"));
   const result = await waiting;
-  t.true(!result.ok && result.error.code === "storage-failed" && result.error.message === "a bug");
+  t.like(result, { ok: false, error: { code: "storage-failed", message: "a bug" } });
   t.deepEqual(await errorCodes(held.node), ["storage-failed", "storage-failed"]);
 });
 
@@ -235,15 +235,15 @@ test("stop answers a write that waits for copies with the confirmed count", asyn
   await held.storage.release();
   t.is(waiting.value, undefined);
   await held.node.stop();
-  t.true(waiting.value?.ok === false && waiting.value.error.code === "stopping" && waiting.value.copies === 1);
+  t.like(waiting.value, { ok: false, error: { code: "stopping" }, copies: 1 });
 });
 
 test("a rejected write and a message without a reply need no storage write", async (t) => {
   const held = await createHeld();
   const result = await held.node.write([put("k"), { key: "l", write: json("x".repeat(9_000_000)) }], 1);
-  t.true(!result.ok && result.error.code === "too-large");
+  t.like(result, { ok: false, error: { code: "too-large" } });
   const tooMany = await held.node.write([put("k")], 3);
-  t.true(!tooMany.ok && tooMany.error.code === "invalid");
+  t.like(tooMany, { ok: false, error: { code: "invalid" } });
   const replies: (Message | undefined)[] = [];
   held.node.receive("b", { kind: "push-ack", exchange: 1, accepted: true }, (reply) => replies.push(reply));
   t.deepEqual(replies, [undefined]);

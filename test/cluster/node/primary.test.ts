@@ -9,7 +9,7 @@ import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 import { longTest } from "../../support/long.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
-import { compared, including, someOf } from "../../support/explained.ts";
+import { compared, everyOf, including, someOf } from "../../support/explained.ts";
 
 const PRIMARY = { name: "mymaster", failoverMs: 3_000 };
 
@@ -191,7 +191,7 @@ test("members without the option get no heartbeats, keep replicating, and are na
   await b.kv.write([{ key: "outside", value: Buffer.from("1") }]);
   await put(first, "k");
   await cluster.pass(500);
-  for (const { kv } of cluster.nodes.values()) t.true(kv.get("k") !== undefined && kv.get("outside") !== undefined);
+  for (const { kv } of cluster.nodes.values()) t.true(...everyOf(["k", "outside"], (key) => kv.get(key) !== undefined));
   t.false(...someOf(a.sent, ({ to, message }) => to === "b" && message.kind === "heartbeat"));
 });
 

@@ -5,7 +5,7 @@ import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { WAIT_MS } from "../../../lib/core/wire/transport.ts";
 import { ReversePolling } from "../../../lib/cluster/node/reverse-poll.ts";
 import { at } from "../../support/deterministic.ts";
-import { compared, including } from "../../support/explained.ts";
+import { compared, including, related } from "../../support/explained.ts";
 
 const LINK_MS = 10;
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
@@ -139,8 +139,8 @@ function connectedPair() {
 
 test("a peer that replies but never pings is polled, and then pings back", (t) => {
   const { town, office, home } = connectedPair();
-  t.true(office.up.has("home"));
-  t.true(home.up.has("office"));
+  t.true(...related(office.up, "has", "home"));
+  t.true(...related(home.up, "has", "office"));
   t.is(town.waiting, 1);
   t.deepEqual([office.reversePolling.sideOf("home"), home.reversePolling.sideOf("office")], ["peer", "this-node"]);
 });
@@ -166,7 +166,7 @@ test("an older node that does not poll is reported as the connecting side, until
     home.ping("office");
     town.pass(10_000);
   }
-  t.false(office.up.has("home"));
+  t.false(...related(office.up, "has", "home"));
   t.is(office.reversePolling.sideOf("home"), "peer");
   town.pass(60_000);
   t.is(office.reversePolling.sideOf("home"), undefined);
@@ -177,8 +177,8 @@ test("nodes that can connect to each other never poll", (t) => {
   const [a, b] = [town.addHost("a"), town.addHost("b")];
   a.ping("b");
   town.pass(60_000);
-  t.true(a.up.has("b"));
-  t.true(b.up.has("a"));
+  t.true(...related(a.up, "has", "b"));
+  t.true(...related(b.up, "has", "a"));
   t.is(town.made, 0);
 });
 
@@ -218,7 +218,7 @@ test("a restarted peer is polled and gets no stale messages", (t) => {
   town.pass(WAIT_MS + 3_000);
   const office = town.addHost("office");
   town.pass(2_000);
-  t.true(office.up.has("home"));
+  t.true(...related(office.up, "has", "home"));
   t.is(town.waiting, 1);
   t.is(home.reversePolling.sideOf("office"), "this-node");
 });
@@ -243,12 +243,12 @@ test("a former poller that has restarted is reached directly", (t) => {
   town.pass(WAIT_MS + 5_000);
   office.ping("home");
   town.pass(100);
-  t.false(office.up.has("home"));
+  t.false(...related(office.up, "has", "home"));
   town.shut.clear();
   town.addHost("home").instance = "home2".padEnd(8);
   office.ping("home");
   town.pass(100);
-  t.true(office.up.has("home"));
+  t.true(...related(office.up, "has", "home"));
 });
 
 test("another node at the poller's address is not mistaken for the poller", (t) => {

@@ -7,6 +7,7 @@ import type { Store } from "../../../lib/core/store/store.ts";
 import { PUSH_BYTES_MAX, PUSH_ENTRIES_MAX, PUSH_GONE_MAX, PushLog, type Batch } from "../../../lib/cluster/push/push.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { dots, json, openTestStore, textsOf } from "../../support/stores.ts";
+import { related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const OPTIONS = { recent: [], takesDeltas: false };
@@ -68,7 +69,7 @@ test("the context of a batch does not grow with later writes, and is a lower bou
   for (const { put } of [gappy, plain]) put("k", "1");
   const { context } = gappy.log.batchFrom(0, "c", { ...OPTIONS, recent: ["bbbbbbbb"] });
   t.is(context.exceptionCount, 16);
-  t.true(store.context.covers(context));
+  t.true(...related(store.context, "covers", context));
   const other = plain.log.batchFrom(0, "c", OPTIONS).context;
   for (const { put } of [gappy, plain]) put("k", "2");
   t.deepEqual([context.highest(store.incarnation!), other.highest(plain.store.incarnation!)], [1, 1]);

@@ -14,6 +14,7 @@ import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 import { answerRequest } from "../../support/repair-answer.ts";
+import { related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const KEYS = 100;
@@ -64,7 +65,7 @@ test("a concurrent write is not in the page's context, and the page is not the l
   });
   t.true(answer.more);
   t.is(answer.summary, undefined);
-  t.true(absoluteOf(answer.context, new Context()).equals(before));
+  t.true(...related(absoluteOf(answer.context, new Context()), "equals", before));
   t.is(answer.entries.length, KEYS);
   const rest = answerRequest(store, request(answer.covered));
   t.deepEqual([rest.more, rest.entries.map(({ key }) => key)], [false, ["k0"]]);

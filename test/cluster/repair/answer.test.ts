@@ -21,7 +21,7 @@ import { holdsAsync } from "../../support/property.ts";
 import { dots, json, liveDots, openTestStore } from "../../support/stores.ts";
 import { World } from "../../support/world.ts";
 import { answerRequest } from "../../support/repair-answer.ts";
-import { everyOf } from "../../support/explained.ts";
+import { everyOf, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -57,7 +57,7 @@ test("an up-to-date initiator gets no entries, only the current summary and cont
   const answer = ask(store, store.context);
   t.deepEqual([answer.exchange, answer.entries.length, answer.more, answer.covered.isEmpty], [7, 0, false, true]);
   t.deepEqual(answer.summary, store.summary());
-  t.true(absoluteOf(answer.context, store.context).equals(store.context));
+  t.true(...related(absoluteOf(answer.context, store.context), "equals", store.context));
   const whole = ask(store, new Context());
   store.put("k", json("2"), NOW);
   t.false(absoluteOf(whole.context, new Context()).equals(store.context), "the context is a copy that later writes do not change");
@@ -193,5 +193,5 @@ test("a page ends at the work limit even if it has no live entries", async (t) =
     pages.slice(0, -1).every(({ context }) => context.gained.exceptionCount <= 64),
     "and its context is a small lower bound",
   );
-  t.true(pages.at(-1)!.theirs.equals(store.context));
+  t.true(...related(pages.at(-1)!.theirs, "equals", store.context));
 });

@@ -9,6 +9,7 @@ import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS } from "../../support/world.ts";
+import { satisfying } from "../../support/explained.ts";
 
 async function createPlanner(): Promise<RequestPlanner> {
   const { store } = await openTestStore("a");
@@ -48,7 +49,7 @@ test("the fourth consecutive page without progress is a fault, and progress rese
   for (let i = 0; i < 2; i++) asking.cover(empty);
   asking.cover(pageOf(run("bbbbbbbb", 1, 1)));
   const error = t.throws(() => asking.cover(empty), { any: true });
-  t.true(isFault("no-progress")(error));
+  t.true(...satisfying(error, isFault("no-progress")));
 });
 
 test("after a sketch, a page counts as progress only if it covers some of the missing dots", async (t) => {
@@ -60,14 +61,14 @@ test("after a sketch, a page counts as progress only if it covers some of the mi
   for (let i = 1; i <= 10; i++) asking.cover(pageOf(run("bbbbbbbb", 100 * i, 100 * i + 50)));
   for (let i = 0; i < 3; i++) asking.cover(pageOf(run("bbbbbbbb", 100, 150)));
   const error = t.throws(() => asking.cover(pageOf(run("bbbbbbbb", 100, 150))), { any: true });
-  t.true(isFault("no-progress")(error));
+  t.true(...satisfying(error, isFault("no-progress")));
 });
 
 test("a sketch result is accepted only if a sketch was sent", async (t) => {
   const asking = await createPlanner();
   const found = { result: "decoded", missing: new Context(), drops: new Context() } as const;
   const error = t.throws(() => asking.contextOf({ ...pageOf(new Context()), found }), { any: true });
-  t.true(isFault("malformed")(error));
+  t.true(...satisfying(error, isFault("malformed")));
 });
 
 test("a context with too many incarnations is a fault, even if it arrives in two parts", async (t) => {
@@ -78,6 +79,6 @@ test("a context with too many incarnations is a fault, even if it arrives in two
     () => asking.contextOf({ ...pageOf(new Context()), context: { from: "seen", gained: many, lacked: new Context() } }),
     { any: true },
   );
-  t.true(isFault("context")(error));
+  t.true(...satisfying(error, isFault("context")));
   t.notThrows(() => asking.contextOf(pageOf(new Context(), many)));
 });

@@ -14,7 +14,7 @@ import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd } from "../../support/world.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -134,6 +134,6 @@ test("verification is postponed while a peer that is far behind may still repair
   a.joinContext(much);
   t.is(pullToEnd(a, b, "delta", PULL_OPTIONS, true), "behind");
   t.is(a.count, 3, "its entries are merged anyway");
-  t.false(a.context.covers(b.context) && b.context.covers(a.context));
+  t.false(...related(a.context, "equals", b.context));
   t.is(pullToEnd(a, b, "delta", PULL_OPTIONS, false), "joined");
 });

@@ -14,7 +14,7 @@ import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf, textsOf, type TestStoreOptions } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd, SMALL_PAGES } from "../../support/world.ts";
-import { compared, everyOf } from "../../support/explained.ts";
+import { compared, everyOf, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const FORGETFUL = { recentDeletionsMax: 0 };
@@ -42,7 +42,7 @@ test("a delta repair requests the unseen writes and ends with the peer's context
   b.put("k1", json("newer"), NOW);
   b.remove("k2", undefined, NOW);
   const pull = new Pull(a, "delta", PULL_OPTIONS, true);
-  t.true(pull.request(9).seen.equals(a.context));
+  t.true(...related(pull.request(9).seen, "equals", a.context));
   t.is(pull.request(9).exchange, 9);
   t.is(run(pull, b), "joined");
   t.deepEqual(stateOf(a), stateOf(b));
@@ -69,8 +69,8 @@ test("rule 4: until verification, the context gains only the dots of merged entr
   }
   t.is(result, "joined");
   t.true(...compared(pull.counts.requests, ">", 5));
-  t.true(a.context.equals(b.context));
-  t.true(!merged.equals(b.context));
+  t.true(...related(a.context, "equals", b.context));
+  t.false(...related(merged, "equals", b.context));
 });
 
 test("rule 4: an interrupted pull joins no context and loses nothing that the peer still holds", async (t) => {
@@ -81,7 +81,7 @@ test("rule 4: an interrupted pull joins no context and loses nothing that the pe
     const pull = new Pull(a, "delta", SMALL_PAGES, true);
     for (let step = 0; step < steps && !pull.isBusy; step++) pull.onAnswer(exchanged(pull.request(1), b), NOW, []);
     pull.stop();
-    t.false(a.context.covers(b.context));
+    t.false(...related(a.context, "covers", b.context));
     t.is(pullToEnd(b, a), "joined");
     t.is(b.count, 10);
     t.is(pullToEnd(a, b), "joined");
@@ -207,7 +207,7 @@ test("rule 4: a missing entry or a forged digest is detected, and nothing is joi
     t.is(run(new Pull(a, "delta", PULL_OPTIONS, true), b, forge), "differs", what);
     t.deepEqual(textsOf(a, "k1"), ["1"], what);
     t.false(a.context.covers(b.context), what);
-    t.true(a.context.covers(before));
+    t.true(...related(a.context, "covers", before));
     t.is(pullToEnd(a, b), "joined", "the next valid exchange converges");
     t.deepEqual(stateOf(a), stateOf(b));
   }
@@ -230,7 +230,7 @@ test("a malformed entry aborts the session: earlier entries stay, and the contex
     ["k0"],
   );
   t.is(a.context.exceptionCount, 0);
-  t.false(a.context.covers(b.context));
+  t.false(...related(a.context, "covers", b.context));
 });
 
 test("without evidence, a repair that would drop too many values stops before dropping any", async (t) => {
@@ -279,7 +279,7 @@ test("a rejected entry does not block later ones, and the session ends as `diffe
   t.is(run(pull, b), "differs");
   t.regex(pull.refused?.message ?? "", /14680064 bytes/);
   t.deepEqual(textsOf(a, "later"), ["1"]);
-  t.false(a.context.covers(b.context));
+  t.false(...related(a.context, "covers", b.context));
 });
 
 test("one dot with different contents is reported, each side keeps its own, and the next write fixes it", async (t) => {
@@ -290,8 +290,8 @@ test("one dot with different contents is reported, each side keeps its own, and 
   const digest = contentHash(DEFAULT_DIGEST_KEY, "k", "", Buffer.from("2"));
   const broken = (await openTestStore("broken")).store;
   broken.merge({ key: "k", record: encodeSiblings([{ ...sibling!, value: Buffer.from("2"), digest }]), gone: [] }, a.context, NOW);
-  t.true(broken.dotRoot.equals(b.dotRoot));
-  t.true(!broken.root.equals(b.root));
+  t.true(...related(broken.dotRoot, "equals", b.dotRoot));
+  t.false(...related(broken.root, "equals", b.root));
   broken.put("l", json("3"), NOW);
   const before = textsOf(b, "k");
   const pull = new Pull(b, "full", PULL_OPTIONS, true);

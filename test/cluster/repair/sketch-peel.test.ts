@@ -3,7 +3,7 @@ import test from "ava";
 import { Folding, SketchMapping, SKETCH_CELLS_MAX } from "../../../lib/cluster/repair/sketch-mapping.ts";
 import { CELL_WORDS, peel, Peeling } from "../../../lib/cluster/repair/sketch-peel.ts";
 import { createDice, randomDifference, randomDots, sortedDots, type Halves } from "./sketch-trials.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, propertyOf } from "../../support/explained.ts";
 
 const key = Uint32Array.of(5, 6, 7, 8);
 
@@ -34,7 +34,7 @@ test("incremental decoding gives the same result, and each step respects its bud
     t.deepEqual(peeled, sketch.decode({ dotsMax: cells }));
     t.true(steps >= Math.min(cells, dots) / 10, `${steps} steps`);
   }
-  t.true(new Peeling(new Int32Array(3 * CELL_WORDS), new SketchMapping(key), 3).step(100)?.ok);
+  t.true(...propertyOf(new Peeling(new Int32Array(3 * CELL_WORDS), new SketchMapping(key), 3).step(100), "ok"));
 });
 
 test("a dot in a cell that it does not map to is not decoded", (t) => {
@@ -64,7 +64,7 @@ test("a table in which every cell looks pure fails after linear work", (t) => {
     for (const cell of cellsOf(mapping, dot, cells)) write(words, mapping, dot, cell, sign);
   }
   mapping.placed = 0;
-  t.false(peel(words, mapping, cells).ok);
+  t.false(...propertyOf(peel(words, mapping, cells), "ok"));
   t.true(mapping.placed < 13 * cells, `${mapping.placed} hashes`);
 });
 

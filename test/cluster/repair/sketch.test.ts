@@ -15,7 +15,7 @@ import {
 } from "../../../lib/cluster/repair/sketch.ts";
 import { longTestIf } from "../../support/long.ts";
 import { cellsNeeded, createDice, randomDifference, randomDots, sorted, sortedDots, statistics, type Halves } from "./sketch-trials.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, propertyOf } from "../../support/explained.ts";
 
 const key = Uint32Array.of(0x01234567, 0x89abcdef, 0xfedcba98, 0x76543210);
 
@@ -66,7 +66,7 @@ test("decoding assigns each dot to its side, however many dots are shared", (t) 
   const a = sketchOf([...shared, ...onlyA], 200);
   const b = sketchOf([...onlyB, ...shared.toReversed()], 200);
   const decoded = a.subtract(b).decode({ dotsMax: 120 });
-  t.true(decoded.ok);
+  t.true(...propertyOf(decoded, "ok"));
   if (!decoded.ok) return;
   t.deepEqual(sortedDots(decoded.mine), sorted(onlyA));
   t.deepEqual(sortedDots(decoded.theirs), sorted(onlyB));
@@ -112,7 +112,7 @@ test("at any table size, decoding returns the exact difference or fails", (t) =>
 
 test("dotsMax: a difference of exactly that many dots decodes, and a larger one fails", (t) => {
   const { sketch } = randomDifference(4, 40, 200);
-  t.true(sketch.decode({ dotsMax: 40 }).ok);
+  t.true(...propertyOf(sketch.decode({ dotsMax: 40 }), "ok"));
   t.deepEqual(sketch.decode({ dotsMax: 39 }), { ok: false, cause: "too-many" });
   t.deepEqual(sketch.decode({ dotsMax: 0 }), { ok: false, cause: "too-many" });
 });
@@ -235,8 +235,8 @@ test("frames are rateless: a longer one begins with each shorter one, and cells 
   const rest = mine.fold(500).encode(96);
   const whole = new Uint8Array([...first, ...rest]);
   t.deepEqual(whole, mine.fold(500).encode());
-  t.false(readSketch(first, { key, cellsMax: 500 }).subtract(theirs.fold(96)).decode({ dotsMax: 500 }).ok);
-  t.true(readSketch(whole, { key, cellsMax: 500 }).subtract(theirs.fold(500)).decode({ dotsMax: 500 }).ok);
+  t.false(...propertyOf(readSketch(first, { key, cellsMax: 500 }).subtract(theirs.fold(96)).decode({ dotsMax: 500 }), "ok"));
+  t.true(...propertyOf(readSketch(whole, { key, cellsMax: 500 }).subtract(theirs.fold(500)).decode({ dotsMax: 500 }), "ok"));
 });
 
 test("frames: a partial cell or too many cells is malformed", (t) => {
@@ -272,7 +272,7 @@ test("garbage: a real frame with any word changed does not decode", (t) => {
     const { sketch } = randomDifference(trial, 40, 96);
     const frame = sketch.encode();
     new DataView(frame.buffer).setUint32(4 * (dice() % 288), dice());
-    t.false(readSketch(frame, { key, cellsMax: 96 }).decode({ dotsMax: 96 }).ok);
+    t.false(...propertyOf(readSketch(frame, { key, cellsMax: 96 }).decode({ dotsMax: 96 }), "ok"));
   }
 });
 

@@ -16,7 +16,7 @@ import { START_MS } from "../../support/deterministic.ts";
 import { damage, json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 import { answerRequest } from "../../support/repair-answer.ts";
-import { compared, everyOf } from "../../support/explained.ts";
+import { compared, everyOf, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const LARGE = 20_500;
@@ -261,7 +261,7 @@ test("an older node's sketch is answered with what to drop, a page of entries, a
   t.true(...compared(entries.length, ">", 0));
   t.true(...everyOf(entries, ({ key }) => key.startsWith("new")));
   t.is(entries.length + found!.missing.dotCount(), 500);
-  t.true(found!.drops.equals(Context.of(deleted)));
+  t.true(...related(found!.drops, "equals", Context.of(deleted)));
 });
 
 // Failures.
@@ -280,7 +280,7 @@ test("sketches that are made to fail lead to a full repair, and nothing is joine
     answer.sketch === undefined ? answer : { ...answer, sketch: Buffer.alloc(answer.sketch.length, 0x5a) };
   const [a, b] = await createPair(3000);
   for (let n = 0; n < 10; n++) b.remove(`k${n}`, undefined, NOW);
-  const { result, counts } = repair(a, b, { change: garbage, meanwhile: () => t.false(a.context.covers(b.context)) });
+  const { result, counts } = repair(a, b, { change: garbage, meanwhile: () => t.false(...related(a.context, "covers", b.context)) });
   t.like({ result, ...counts }, { result: "joined", kind: "full", dropped: 10 });
   t.deepEqual(stateOf(a), stateOf(b));
 });
@@ -304,7 +304,7 @@ test("a malformed sketch ends the session, in either direction", async (t) => {
     b.remove(`k${bytes % 1000}`, undefined, NOW);
     const change = (answer: RepairAnswer): RepairAnswer => ({ ...answer, sketch: Buffer.alloc(bytes) });
     t.throws(() => repair(a, b, { change }), { code: "malformed" });
-    t.false(a.context.covers(b.context));
+    t.false(...related(a.context, "covers", b.context));
   }
 });
 

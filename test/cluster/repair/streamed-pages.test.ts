@@ -18,6 +18,7 @@ import { holdsAsync, perRuns } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 import { answerRequest } from "../../support/repair-answer.ts";
+import { including, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const KEYS = 60;
@@ -127,11 +128,11 @@ test("a responder that loses a write after the first page reports it, so that it
   const [lost] = b.read(`k${KEYS - 1}`);
   const first = answerRequest(b, PLAIN);
   const sender = new PageSender(PLAIN, first);
-  t.true("page" in sender.partFor(answerRequest(b, sender.nextRequest)));
+  t.true(...including(Object.keys(sender.partFor(answerRequest(b, sender.nextRequest))), "page"));
   b.context.remove(lost!.dot);
   const sentPart = sender.partFor(answerRequest(b, sender.nextRequest));
   assert.ok("last" in sentPart);
-  t.false(absoluteOf(sentPart.last.context, PLAIN.seen).has(lost!.dot));
+  t.false(...related(absoluteOf(sentPart.last.context, PLAIN.seen), "has", lost!.dot));
   t.true(sentPart.last.more);
 });
 
@@ -149,7 +150,7 @@ test("a write that was made after the first page, sent later and then lost is re
   for (let n = 1; n < 20; n++) b.put(`k${n}`, json("newest"), NOW);
   const answer = answerRequest(b, sender.nextRequest);
   t.true(answer.more);
-  t.true("last" in sender.partFor(answer));
+  t.true(...including(Object.keys(sender.partFor(answer)), "last"));
 });
 
 /** Anything that may happen between two pages. */
@@ -217,5 +218,5 @@ test("the last page yields the responder's whole context, whatever the initiator
   let answer = line.answer(PLAIN);
   while (answer.more) answer = line.answer({ ...PLAIN, continuesFrom: 1 });
   t.is(answer.context.from, "seen");
-  t.true(absoluteOf(answer.context, PLAIN.seen).equals(b.context));
+  t.true(...related(absoluteOf(answer.context, PLAIN.seen), "equals", b.context));
 });

@@ -18,7 +18,7 @@ import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS, read } from "../../support/world.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const OPTIONS = { ...PULL_OPTIONS, answerBytesMax: 8_000, answerStepMax: 512, windowGapsMax: 100, firstCells: 24, entryBytes: 2 };
@@ -224,7 +224,7 @@ test("a context that its pages show only in part is never joined", async (t) => 
   };
   t.is(repair(a, b, { onAnswer }).result, "differs");
   t.is(repair(a, b).result, "joined");
-  t.true(a.context.has(dot));
+  t.true(...related(a.context, "has", dot));
 });
 
 test("a value that reaches the peer in a gap which its pages have passed is fetched before the join", async (t) => {

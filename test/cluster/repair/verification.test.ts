@@ -9,6 +9,7 @@ import { START_MS } from "../../support/deterministic.ts";
 import { holds } from "../../support/property.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { pullToEnd } from "../../support/world.ts";
+import { propertyOf } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -94,12 +95,17 @@ test("a full repair with a missing entry, a duplicate entry or a forged digest f
   const [mine, theirs] = await createPair(3);
   theirs.put("new", json("1"), NOW);
   const lost = mergeAll(mine, theirs, ["k0", "k1", "k2"]);
-  t.false(verify(mine, theirs, lost, true).verified);
+  t.false(...propertyOf(verify(mine, theirs, lost, true), "verified"));
   const twice = mergeAll(mine, theirs, ["k0", "k0", "k1", "k2", "new", "new"]);
   t.true(verify(mine, theirs, twice, true).verified, "a duplicate counts once");
   const summary = { ...theirs.summary(), count: theirs.count + 1 };
-  t.false(verdictOf(new Verification(mine, theirs.context, summary, twice, true)).verified);
-  t.false(verdictOf(new Verification(mine, theirs.context, { ...theirs.summary(), dotRoot: "x".repeat(16) }, twice, true)).verified);
+  t.false(...propertyOf(verdictOf(new Verification(mine, theirs.context, summary, twice, true)), "verified"));
+  t.false(
+    ...propertyOf(
+      verdictOf(new Verification(mine, theirs.context, { ...theirs.summary(), dotRoot: "x".repeat(16) }, twice, true)),
+      "verified",
+    ),
+  );
 });
 
 test("the result describes the state at the start, despite writes during the scan", async (t) => {
@@ -147,7 +153,7 @@ test("a finished or stopped verification ignores further writes", async (t) => {
     new ReceivedDots(mine),
     false,
   );
-  t.true(verdictOf(verification).verified);
+  t.true(...propertyOf(verdictOf(verification), "verified"));
   mine.remove("new", undefined, NOW);
   t.true(verification.step()!.verified, "a removal after the verdict changes nothing");
 });

@@ -8,6 +8,7 @@ import { Replica } from "../../../lib/cluster/replica/replica.ts";
 import { at, createRandom, START_MS } from "../../support/deterministic.ts";
 import { damage, json, openTestStore, textsOf, type TestStore } from "../../support/stores.ts";
 import { pullToEnd } from "../../support/world.ts";
+import { related } from "../../support/explained.ts";
 
 interface Side extends TestStore {
   readonly replica: Replica;
@@ -84,7 +85,7 @@ test("the responder discards a page in progress that claims the lost write as se
   const answer = messageIn(outputs);
   t.is(answer?.kind, "repair-answer");
   if (answer?.kind !== "repair-answer") return;
-  for (const dot of lostDots) t.false(answer.context.gained.has(dot));
+  for (const dot of lostDots) t.false(...related(answer.context.gained, "has", dot));
 });
 
 test("a dot lost between two slices of a context join is not restored by a later slice", async (t) => {
@@ -114,6 +115,6 @@ test("a dot lost between two slices of a context join is not restored by a later
   t.deepEqual([a.store.context.has(deletion), a.store.context.covers(b.store.context)], [true, false], "a piece is joined");
   await loseX(t, a);
   for (let steps = 0; steps < 10; steps++) a.replica.step({ type: "continue" }, at(2));
-  for (const dot of lostDots) t.false(a.store.context.has(dot));
+  for (const dot of lostDots) t.false(...related(a.store.context, "has", dot));
   t.is(a.replica.repairingWith, undefined, "the session is over");
 });

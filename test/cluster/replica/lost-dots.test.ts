@@ -10,6 +10,7 @@ import { RepairAnswers } from "../../../lib/cluster/repair/responder.ts";
 import { Scrubber } from "../../../lib/cluster/replica/scrubber.ts";
 import { at, START_MS as NOW } from "../../support/deterministic.ts";
 import { damage, json, openTestStore } from "../../support/stores.ts";
+import { related } from "../../support/explained.ts";
 
 test("a lost write is not given as the cause of a removal", async (t) => {
   const { store, storage, persist } = await openTestStore("a");
@@ -21,7 +22,7 @@ test("a lost write is not given as the cause of a removal", async (t) => {
   const scrubber = new Scrubber(store, new Sketches(store), at(0));
   scrubber.begin("asked", at(0));
   for (let ms = 0; ms < 100 && scrubber.isRunning; ms++) scrubber.step(at(ms), () => []);
-  t.false(store.context.has(lost));
+  t.false(...related(store.context, "has", lost));
   t.deepEqual(store.recentRemovals.of("k")[0]?.by, []);
 });
 
@@ -38,6 +39,6 @@ test("a response in progress restarts when dots are lost", async (t) => {
     if (answer === undefined) continue;
     if (!("context" in answer)) return t.fail(answer.message);
     t.true(answer.more);
-    return t.false(absoluteOf(answer.context, request.seen).has(lost!));
+    return t.false(...related(absoluteOf(answer.context, request.seen), "has", lost!));
   }
 });

@@ -12,7 +12,7 @@ import type { Operation, Replica } from "../../../lib/cluster/replica/replica.ts
 import { at, START_MS } from "../../support/deterministic.ts";
 import { createTestReplica, summarizeOutputs } from "../../support/driven-nodes.ts";
 import { dots, json, openTestStore, stateOf, textsOf } from "../../support/stores.ts";
-import { compared, including } from "../../support/explained.ts";
+import { compared, including, related } from "../../support/explained.ts";
 
 const put = (key: string, text = "1", more = {}): Operation => ({ key, write: json(text, more) });
 
@@ -307,9 +307,9 @@ test("a peer that covers a fragmented context gets it at once: whole, or a part 
   replica.store.joinContext(gaps);
   meet(replica, "b");
   const answerTo = (asked: RepairRequest): RepairAnswer => messageIn(outputsFor(replica, "b", asked, 1), "repair-answer");
-  t.true(absoluteOf(answerTo(request).context, seen).equals(gaps));
+  t.true(...related(absoluteOf(answerTo(request).context, seen), "equals", gaps));
   const { context, extras } = answerTo({ ...request, extras: { readsDotPages: true } });
   t.is(extras?.isContextPartial, true);
-  t.true(gaps.covers(context.gained));
+  t.true(...related(gaps, "covers", context.gained));
   t.true(...compared(context.gained.exceptionCount, "<=", 8_192));
 });

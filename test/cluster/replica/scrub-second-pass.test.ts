@@ -10,6 +10,7 @@ import { Scrubber } from "../../../lib/cluster/replica/scrubber.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { marked } from "../../support/filled.ts";
 import { inconsistencies, damage, json, openTestStore, rowsOf, type TestStore } from "../../support/stores.ts";
+import { related } from "../../support/explained.ts";
 
 /** The scan takes two slices: the first counts the entries, and the second their rows. */
 const KEYS = 500;
@@ -65,7 +66,7 @@ for (const [what, { before, behind, lost }] of Object.entries(cases)) {
     scrubber.begin("asked", NOW);
     const outputs: Output[] = scrubber.step(NOW, none);
     t.true(scrubber.isRunning);
-    t.false(behindKeys.length === 0);
+    t.not(behindKeys.length, 0);
     for (const key of behindKeys) damage(storage, key, 50);
     while (scrubber.isRunning) outputs.push(...scrubber.step(NOW, none));
     await side.persist();
@@ -76,7 +77,7 @@ for (const [what, { before, behind, lost }] of Object.entries(cases)) {
     );
     t.like(scrubber.view().last, { number: 1, damaged: beforeKeys.length + behindKeys.length, lost: lost.length });
     t.deepEqual(marked(side), lost.map(nameOf));
-    for (const dot of lostDots) t.false(store.context.has(dot));
+    for (const dot of lostDots) t.false(...related(store.context, "has", dot));
     t.is(store.count, KEYS - lost.length);
     t.deepEqual(inconsistencies(store), []);
     t.is(new Scrub(store).runToEnd().kind, "sound");

@@ -3,7 +3,7 @@ import test from "ava";
 import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
 import { longTestIf } from "../../support/long.ts";
 import { keys, listing, VirtualRing } from "./virtual-ring.ts";
-import { compared, someOf } from "../../support/explained.ts";
+import { compared, related, someOf } from "../../support/explained.ts";
 
 /** A settled ring of all nodes but the last, with some keys written and some deleted. */
 async function ringBeforeJoin(count: number, ring: ConstructorParameters<typeof VirtualRing>[1] = {}, keyCount = 24): Promise<VirtualRing> {
@@ -31,7 +31,7 @@ test("a join moves the newcomer's share, shows progress, and leaves every key se
     return progress.size > 0 && moves.length === 0;
   });
   await cluster.settle();
-  t.true(progress.has("in"));
+  t.true(...related(progress, "has", "in"));
   t.is(partitionsOf(cluster.ring("n4").table!, cluster.machine("n4").id!).length, 4);
   t.is(cluster.world.coverage.of("filled") - filled, 4);
 });

@@ -13,7 +13,7 @@ import { CollectionView } from "../../../lib/core/collections/view.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { createRandom } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
-import { compared, someOf } from "../../support/explained.ts";
+import { compared, satisfying, someOf } from "../../support/explained.ts";
 
 /** A number lets that many milliseconds pass. */
 type Lines = readonly (string | number)[];
@@ -126,7 +126,7 @@ test("a gap in a list takes 1,500 insertions in any order", (t) => {
       const id = idBetween(left, right, suffixOf(random.uint32()));
       t.true(...compared(left, "<", id));
       t.true(...compared(id, "<", right));
-      t.true(isListId(id));
+      t.true(...satisfying(id, isListId));
       [left, right] = goesLeft(at) ? [left, id] : [id, right];
     }
   }

@@ -4,7 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import { contentHash, DEFAULT_DIGEST_KEY, Digest, DotHasher, dotHash, shortHash, storeHash } from "../../../lib/core/data/digest.ts";
 import { holds } from "../../support/property.ts";
-import { everyOf } from "../../support/explained.ts";
+import { everyOf, related } from "../../support/explained.ts";
 
 const KEY = DEFAULT_DIGEST_KEY;
 const OTHER_KEY = Buffer.from("another-cluster!");
@@ -56,7 +56,7 @@ test("a clone is independent of its original", (t) => {
   const digest = Digest.fromHash("0123456789abcdef");
   const clone = digest.clone();
   clone.add("0123456789abcdef");
-  t.false(clone.equals(digest));
+  t.false(...related(clone, "equals", digest));
   t.is(digest.toHash(), "0123456789abcdef");
   t.is(digest.toHex(), Buffer.from("0123456789abcdef").toString("hex"));
 });

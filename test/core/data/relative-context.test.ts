@@ -14,7 +14,7 @@ import {
 import { anyContext } from "../../support/messages.ts";
 import { holds } from "../../support/property.ts";
 import { dots } from "../../support/stores.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, related } from "../../support/explained.ts";
 
 test("a context round-trips against any base, and is never larger than when sent whole", (t) => {
   holds(
@@ -49,7 +49,7 @@ test("after an ordinary outage the encoding is a copy of only the new dots", (t)
   t.deepEqual([from, gained.dotCount(), gained.incarnationCount, lacked.isEmpty], ["seen", 10, 1, true]);
   const whole = wholeContext(context);
   for (const dot of dots("zzzzzzzz", 1)) context.add(dot);
-  t.false(gained.covers(Context.of(dots("zzzzzzzz", 1))) || whole.gained.covers(Context.of(dots("zzzzzzzz", 1))));
+  for (const side of [gained, whole.gained]) t.false(...related(side, "covers", Context.of(dots("zzzzzzzz", 1))));
 });
 
 test("if the two differ in too many gaps, the context or its bound is sent whole", (t) => {
@@ -66,9 +66,9 @@ test("if the two differ in too many gaps, the context or its bound is sent whole
     [context, gapped],
   ] as const) {
     t.is(relativeTo(from, of).from, "nothing");
-    t.true(absoluteOf(relativeTo(from, of), from).equals(of));
+    t.true(...related(absoluteOf(relativeTo(from, of), from), "equals", of));
     const bound = boundRelativeTo(from, of, 64, of.minus(from));
-    t.true(of.covers(absoluteOf(bound, from)));
+    t.true(...related(of, "covers", absoluteOf(bound, from)));
     t.true(...compared(Math.max(bound.gained.exceptionCount, bound.lacked.exceptionCount), "<=", RELATIVE_EXCEPTIONS_MAX));
   }
 });

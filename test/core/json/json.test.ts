@@ -8,7 +8,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { canonicalJson, jsonDepthMax, parsePair, parsePairs, validateJson } from "../../../lib/core/json/json.ts";
 import { anyCharacter, holds, perRuns } from "../../support/property.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, propertyOf } from "../../support/explained.ts";
 
 function minify(text: string): string {
   const read = validateJson(text);
@@ -86,7 +86,7 @@ test("rejects JavaScript literals that are not JSON", (t) => {
 
 test("a duplicate is found among many properties, and a long name is truncated in the message", (t) => {
   const names = Array.from({ length: 1_000 }, (_, index) => `"${index}":0`);
-  t.true(validateJson(`{${names.join(",")}}`).ok);
+  t.true(...propertyOf(validateJson(`{${names.join(",")}}`), "ok"));
   for (const again of ['"\\u0031"', '"999"']) {
     t.regex(problemOf(validateJson(`{${names.join(",")},${again}:0}`)), /^duplicate property "(1|999)" @/);
   }
@@ -96,10 +96,10 @@ test("a duplicate is found among many properties, and a long name is truncated i
 
 test("the depth is capped, and the cap can be chosen", (t) => {
   const nested = (depth: number): string => "[".repeat(depth - 1) + "{}" + "]".repeat(depth - 1);
-  t.true(validateJson(nested(jsonDepthMax)).ok);
+  t.true(...propertyOf(validateJson(nested(jsonDepthMax)), "ok"));
   t.is(problemOf(validateJson(nested(jsonDepthMax + 1))), "nested deeper than 64 @64");
   t.is(problemOf(validateJson("[".repeat(1_000_000))), "nested deeper than 64 @64");
-  t.true(validateJson("7", { depthMax: 0 }).ok);
+  t.true(...propertyOf(validateJson("7", { depthMax: 0 }), "ok"));
   t.is(problemOf(validateJson("[7]", { depthMax: 0 })), "nested deeper than 0 @0");
 });
 
@@ -201,7 +201,7 @@ test("the canonical form ignores the order of properties and escaping, and is it
       const coin = (): boolean => coins.next().value as boolean;
       const plain = canonicalJson(JSON.stringify(one));
       const read = validateJson(disguise(one, coin));
-      t.true(read.ok && canonicalJson(read.text) === plain);
+      t.is<unknown, string>(read.ok ? canonicalJson(read.text) : read, plain);
       t.is(canonicalJson(plain), plain);
       t.is(minify(plain), plain);
       t.deepEqual(JSON.parse(plain), JSON.parse(JSON.stringify(one)));
@@ -256,7 +256,7 @@ for (const [text, problem] of badPairs) {
   test(`rejects the pair ${text}`, (t) => {
     t.is(problemOf(parsePair(text)), problem);
     t.is(problemOf(parsePairs(text)), problem);
-    t.true(problemOf(parsePairs(` [{"key":"a","value":1} , ${text}]`)).startsWith("pair 1: ") || text === "" || text.endsWith("x"));
+    t.true(problemOf(parsePairs(` [{"key":"a","value":1} , ${text}]`)).startsWith("pair 1: ") || text === "" || text.endsWith("x"), text);
   });
 }
 

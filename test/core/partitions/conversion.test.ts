@@ -14,6 +14,7 @@ import { keysUpTo, storeOptions } from "../../support/partitions.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { copyOf, damage, inconsistencies, json, openTestStore, rowsOf, stateOf } from "../../support/stores.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
+import { related } from "../../support/explained.ts";
 
 const NOW = 1_000;
 const RING = { copies: 3, partitions: 4 };
@@ -86,7 +87,7 @@ test("a value that a large store has lost does not become a deletion", async (t)
   damage(storage, entryAt("key7"));
   const { stores } = (await open(storage, RING)).ring!;
   const part = stores.get(stores.partitionOf("key7"))!;
-  t.false(part.context.has(dot));
+  t.false(...related(part.context, "has", dot));
   t.deepEqual(part.quarantine.lostDots("key7"), [dot]);
   t.is(stores.durableTotals().keyCount, SCRUB_AT_OPEN_MAX);
 });

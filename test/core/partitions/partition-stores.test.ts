@@ -5,7 +5,7 @@ import { RECENT_REMOVALS_MAX } from "../../../lib/core/store/removals.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createPartitions, keysUpTo, persist, put, reopen } from "../../support/partitions.ts";
 import { damage, inconsistencies, json, openTestStore, rowsOf } from "../../support/stores.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, related } from "../../support/explained.ts";
 
 async function filled(partitions = 4) {
   const storage = createMemoryStorage();
@@ -27,7 +27,7 @@ test("the stores reopen intact, and their digests add up to that of a single sto
   t.deepEqual([again.stateOf(255), again.detailOf(255)], ["closed", "mark"]);
   const { store: single } = await openTestStore("b");
   for (const key of keysUpTo(200)) single.put(key, json("1"), 5);
-  t.true(again.durableTotals().root.equals(single.root));
+  t.true(...related(again.durableTotals().root, "equals", single.root));
   t.is(again.durableTotals().keyCount, 200);
 });
 
@@ -61,7 +61,7 @@ test("dropping resumes after a restart at any slice, reports no damage, and leav
   }
   t.true(...compared(restarts, ">", 3));
   t.deepEqual([...rowsOf(storage, prefixOf(2)), ...rowsOf(storage, copyAt(2))], []);
-  t.true(stores.durableTotals().root.equals(others.root));
+  t.true(...related(stores.durableTotals().root, "equals", others.root));
   t.true(stores.create(2).context.isEmpty);
 });
 

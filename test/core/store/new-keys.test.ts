@@ -3,6 +3,7 @@ import test from "ava";
 import fc from "fast-check";
 import { NewKeys } from "../../../lib/core/store/new-keys.ts";
 import { anyCharacter, holds } from "../../support/property.ts";
+import { someOf } from "../../support/explained.ts";
 
 test("a key that was added is never reported as new", (t) => {
   holds(
@@ -31,7 +32,7 @@ test("nearly all other keys are reported as new, also after several filters have
 test("once the last filter is full, no key is reported as new", (t) => {
   const newKeys = new NewKeys([2 ** 8, 2 ** 10, 2 ** 12]);
   for (let i = 0; i < 5_000; i++) newKeys.note(`key${i}`);
-  t.true(newKeys.isNew("a") || newKeys.isNew("b") || newKeys.isNew("c"));
+  t.true(...someOf(["a", "b", "c"], (key) => newKeys.isNew(key)));
   for (let i = 5_000; i < 6_000; i++) newKeys.note(`key${i}`);
-  t.false(newKeys.isNew("a") || newKeys.isNew("b") || newKeys.isNew("c"));
+  t.false(...someOf(["a", "b", "c"], (key) => newKeys.isNew(key)));
 });

@@ -15,7 +15,7 @@ import { holdsAsync } from "../../support/property.ts";
 import { inconsistencies, damage, json, liveDots, rowsOf, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { createFilled, marked, peerOf } from "../../support/filled.ts";
 import { pullToEnd } from "../../support/world.ts";
-import { everyOf } from "../../support/explained.ts";
+import { everyOf, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -147,7 +147,7 @@ test("if an entry and its index row are both damaged, the row's key still identi
   const again = await side.reopen();
   t.is(again.rebuilt, undefined);
   t.deepEqual(marked(again), ["k"]);
-  t.false(again.store.context.has({ incarnation: side.store.incarnation!, counter: 1 }));
+  t.false(...related(again.store.context, "has", { incarnation: side.store.incarnation!, counter: 1 }));
   t.deepEqual(again.store.quarantine.lostDots("k"), [], "the dot may belong to any damaged key, so a delete must not use it");
   t.deepEqual(inconsistencies(again.store), []);
 });

@@ -27,7 +27,7 @@ import {
 } from "../../support/stores.ts";
 import { createFilled } from "../../support/filled.ts";
 import { pullToEnd } from "../../support/world.ts";
-import { compared } from "../../support/explained.ts";
+import { compared, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 const OTHER_KEY = Buffer.from("another-cluster!");
@@ -126,7 +126,7 @@ for (const [what, keyOf] of Object.entries({
     t.regex(again.rebuilt ?? "", /^the stored record of key "[mc].* is damaged/);
     t.deepEqual(inconsistencies(again.store), []);
     t.deepEqual(liveDots(again.store), liveDots(side.store));
-    t.true(again.store.context.equals(Context.of(["k", "l", "both"].flatMap((key) => dotsOf(again.store.read(key))))));
+    t.true(...related(again.store.context, "equals", Context.of(["k", "l", "both"].flatMap((key) => dotsOf(again.store.read(key))))));
   });
 }
 
@@ -149,7 +149,7 @@ test("data written under another cluster key is rehashed with the current key", 
   t.regex(moved.rebuilt ?? "", /another cluster key/);
   t.deepEqual(inconsistencies(moved.store), []);
   t.deepEqual(liveDots(moved.store), liveDots(side.store));
-  t.false(moved.store.root.equals(side.store.root));
+  t.false(...related(moved.store.root, "equals", side.store.root));
   t.is((await moved.reopen()).rebuilt, undefined);
 });
 

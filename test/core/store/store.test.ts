@@ -18,7 +18,7 @@ import { ENTRY_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/cap
 import { createRandom, START_MS } from "../../support/deterministic.ts";
 import { longTest } from "../../support/long.ts";
 import { inconsistencies, copyOf, dots, json, openTestStore, rowCounts, rowsOf, stateOf, textsOf } from "../../support/stores.ts";
-import { compared, everyOf } from "../../support/explained.ts";
+import { compared, everyOf, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -120,7 +120,7 @@ test("rule 2: what a token names counts as seen, also when this node never held 
   const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
   const elsewhere = a.put("k", json("old"), NOW).dot;
   b.put("k", json("new", { observed: [elsewhere] }), NOW);
-  t.true(b.context.has(elsewhere));
+  t.true(...related(b.context, "has", elsewhere));
   const late = b.merge(a.wireEntry("k", []), a.context, NOW);
   t.is(late.after, late.before, "a value that was superseded before it arrived is ignored");
   t.deepEqual(textsOf(b, "k"), ["new"]);
@@ -147,7 +147,7 @@ test("rule 4: an entry received adds only its own dots to the context, not its s
   const live = a.put("k", json("2"), NOW).dot;
   a.remove("other", undefined, NOW);
   b.merge(a.wireEntry("k", [gone]), a.context, NOW);
-  t.true(b.context.equals(Context.of([gone, live])));
+  t.true(...related(b.context, "equals", Context.of([gone, live])));
   t.deepEqual(textsOf(b, "k"), ["2"]);
 });
 

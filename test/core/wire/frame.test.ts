@@ -14,6 +14,7 @@ import { PROTOCOL_VERSION, type Message } from "../../../lib/core/wire/message.t
 import { framed } from "../../support/frames.ts";
 import { anyMessage, plain } from "../../support/messages.ts";
 import { holds } from "../../support/property.ts";
+import { propertyOf } from "../../support/explained.ts";
 
 const KINDS: readonly Message["kind"][] = [
   ...(["ping", "pong", "push", "push-ack", "repair-request", "repair-answer"] as const),
@@ -57,10 +58,10 @@ test("encoding and decoding a large frame in steps gives the same result as doin
   const frame = await counted(encodeSteps(page));
   t.deepEqual(frame, encodeFrame(page));
   const decoded = await counted(decodeSteps(frame));
-  t.true(decoded.ok && decoded.message.kind === "repair-answer" && decoded.message.entries.length === 2_000);
+  t.like(decoded, { ok: true, message: { kind: "repair-answer", entries: { length: 2_000 } } });
   t.deepEqual(turns, [4, 4]);
   frame[frame.length - 20]! ^= 1;
-  t.false((await runDeferred(decodeSteps(frame), setImmediate)).ok);
+  t.false(...propertyOf(await runDeferred(decodeSteps(frame), setImmediate), "ok"));
 });
 
 test("every truncated frame is rejected", (t) => {
@@ -230,5 +231,5 @@ test("a frame's entries are views of the frame, not copies", (t) => {
   const push: Message = { kind: "push", exchange: 1, context: new Context(), entries: [{ key: "k", record, gone: [] }] };
   const frame = encodeFrame(push);
   const decoded = decodeFrame(frame);
-  t.true(decoded.ok && decoded.message.kind === "push" && decoded.message.entries[0]!.record.buffer === frame.buffer);
+  t.is<unknown, unknown>(decoded.ok && decoded.message.kind === "push" ? decoded.message.entries[0]!.record.buffer : decoded, frame.buffer);
 });

@@ -10,7 +10,7 @@ import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { freePort, serveDuring } from "../../support/ports.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
-import { including, someOf } from "../../support/explained.ts";
+import { including, related, someOf } from "../../support/explained.ts";
 
 const put = (node: TestNode, key: string, value: unknown, query = "") =>
   send(node.url, "POST", `/store${query}`, { body: JSON.stringify({ key, value }) });
@@ -143,7 +143,7 @@ test("changes that the base protocol cannot express are skipped, with one warnin
   await send(node.url, "DELETE", "/store/key?key=a");
   await put(node, "b", 1);
   await until("the peer has b", () => foreign.data.has("b"), [node]);
-  t.false(foreign.data.has("picture"));
+  t.false(...related(foreign.data, "has", "picture"));
   t.is(node.lines.filter((line) => line.includes("does not support deletions")).length, 1);
 });
 

@@ -15,6 +15,7 @@ import { startTestNode, until } from "../../support/nodes.ts";
 import { freePort, serveDuring } from "../../support/ports.ts";
 import { openProxy, type Connection, type NetworkFault, type Tap } from "../../support/proxy.ts";
 import { certificatesFor, clusterKeyFile } from "../../support/secrets.ts";
+import { related } from "../../support/explained.ts";
 
 const FROM = "http://localhost:1";
 
@@ -90,7 +91,7 @@ test("a connection that a proxy has dropped without notice is avoided", async (t
   const lost = sender.send();
   const before = sender.acks.size;
   await until("a later push is acknowledged", () => sender.acks.size > before || (sender.send(), false));
-  t.false(sender.acks.has(lost));
+  t.false(...related(sender.acks, "has", lost));
 });
 
 test("a peer that stops is reported without a further message, and its port then refuses", async (t) => {

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import type { HttpError } from "../../../../lib/net/http/errors.ts";
 import { readBody, readBodyBytes, type BodyLimits } from "../../../../lib/api/http/exchange/body.ts";
+import { propertyOf, satisfying } from "../../../support/explained.ts";
 
 type BodyOutcome =
   | { ok: true; text: string }
@@ -131,7 +132,7 @@ test("megabytes without a declared length arrive as they were sent, up to the li
   const headers = { "Transfer-Encoding": "chunked" };
   await send(port, { parts: [sent.subarray(0, 5), sent.subarray(5, megabyte), sent.subarray(megabyte)], headers });
   const whole = await next();
-  t.true(whole.ok && "bytes" in whole && sent.equals(whole.bytes));
+  t.true(...satisfying(whole, (body) => body.ok && "bytes" in body && sent.equals(body.bytes)));
   await send(port, { parts: [sent, "x"], headers });
   t.like(await next(), { ok: false, status: 413 });
 });
@@ -167,7 +168,7 @@ test("an endless body is abandoned after a bounded number of bytes", async (t) =
   socket.on("drain", flow).resume();
   flow();
   const outcome = await next();
-  t.false(outcome.ok);
+  t.false(...propertyOf(outcome, "ok"));
   await closed(socket);
   t.true(socket.bytesWritten < 64 * 1024 * 1024, `${socket.bytesWritten} bytes were taken`);
 });
@@ -290,7 +291,7 @@ test("raw bytes are returned unchanged", async (t) => {
   const bytes = Uint8Array.from({ length: 1_000 }, (_, index) => index % 256);
   await send(port, { parts: [bytes.subarray(0, 1), bytes.subarray(1, 3), bytes.subarray(3, 700), bytes.subarray(700)] });
   const outcome = await next();
-  t.true(outcome.ok && "bytes" in outcome && Buffer.compare(outcome.bytes, bytes) === 0);
+  t.true(...satisfying(outcome, (body) => body.ok && "bytes" in body && Buffer.compare(body.bytes, bytes) === 0));
 });
 
 test("a keep-alive connection stays usable after a rejected body was read completely", async (t) => {

@@ -9,6 +9,7 @@ import { json, respondWithStream } from "../../../../lib/api/http/exchange/respo
 import { send } from "../../../support/http.ts";
 import { until } from "../../../support/nodes.ts";
 import { appResponding, serveApp } from "../apps.ts";
+import { satisfying } from "../../../support/explained.ts";
 
 function serve(t: ExecutionContext, handle: Handler): Promise<string> {
   return serveApp(t, appResponding(handle));
@@ -75,7 +76,7 @@ test("other servers get an equivalent Response object", async (t) => {
   const env = { incoming: { url: "/", socket: {} }, outgoing: {} } as Bindings;
   const toResponse = async (handle: Handler) => appResponding(handle).fetch(new Request("http://inside/"), env);
   const given = await toResponse((c) => json(c, '{"a":"é"}', 202));
-  t.true(given instanceof Response);
+  t.true(...satisfying(given, (reply) => reply instanceof Response));
   t.deepEqual([given.status, given.headers.get("content-length"), await given.text()], [202, "10", '{"a":"é"}']);
   t.is((await toResponse((c) => c.body(null, 204))).body, null);
 });

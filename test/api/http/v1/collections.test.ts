@@ -186,7 +186,7 @@ longTest("a collection of over 16 MiB is imported in parts", async (t) => {
   await writeFile(file, `${JSON.stringify({ key: "q", value, collection: "list", ttl: 5_000 })}\n`);
   t.regex((await runWithStreams(importCommand, [file, `--node=${node.url}`])).stdout, /^1 new, 0 changed, 0 equal$/m);
   const { collection, expiresAtMs } = node.kv.get("q")!;
-  t.true([...collection!.members()].map((member) => String(member.value)).join() === value.join());
+  t.is([...collection!.members()].map((member) => String(member.value)).join(), value.join());
   t.not(expiresAtMs, 0);
 });
 

@@ -6,7 +6,7 @@ import { createCluster } from "../../../../lib/server/observability/cluster.ts";
 import { send } from "../../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.ts";
-import { compared } from "../../../support/explained.ts";
+import { compared, satisfying } from "../../../support/explained.ts";
 
 interface ReceivedEvent {
   readonly id: string;
@@ -135,7 +135,7 @@ test("/v1/cluster collects every status using the cluster key, and reports a nod
     { state: "down", why: "connection refused", status: undefined },
   );
   t.is(typeof now.find(({ name }) => name === three.name)!["sinceMs"], "number");
-  t.true(Array.isArray(now.find(({ name }) => name === two.name)!["status"].history.peers));
+  t.true(...satisfying(now.find(({ name }) => name === two.name)!["status"].history.peers, Array.isArray));
 });
 
 test("a peer that does not respond blocks nothing, and gets no second request meanwhile", async (t) => {

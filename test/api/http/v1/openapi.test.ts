@@ -12,7 +12,7 @@ import { startTestNode } from "../../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.ts";
 import { temporaryFolder } from "../../../support/teardown.ts";
 import { needTool } from "../../../torture/tools.ts";
-import { including } from "../../../support/explained.ts";
+import { including, related } from "../../../support/explained.ts";
 
 needTool("curl");
 
@@ -127,7 +127,7 @@ test("/docs lists every route and problem kind, without scripts or external reso
   t.is(status, 200);
   const style = /<style>([\s\S]*?)<\/style>/.exec(text)![1]!;
   const policy = headers["content-security-policy"] as string;
-  t.true(policy.startsWith("default-src 'none'; style-src 'sha256-"));
+  t.true(...related(policy, "startsWith", "default-src 'none'; style-src 'sha256-"));
   t.true(...including(policy, createHash("sha256").update(style).digest("base64")));
   t.notRegex(text, /<script|<link|<img|\son\w+=|style=|(?:src|href)="?https?:/i);
   for (const kind of Object.keys(PROBLEM_KINDS)) t.true(text.includes(`id="${kind}"`), kind);
