@@ -3,6 +3,7 @@
  * faults and operations, as long as the same check still fails. The result is usually a few lines.
  */
 import type { Plan, PlannedFault, PlannedOperation } from "./plan.ts";
+import { machineAt } from "./world/address-aliases.ts";
 
 export interface ShrinkOptions {
   /** Limit on the number of simulation runs. */
@@ -14,7 +15,7 @@ export async function shrink(plan: Plan, fails: (plan: Plan) => Promise<boolean>
   let smallest = plan;
   let runs = 0;
   const accept = async (candidate: Plan): Promise<boolean> => {
-    if (runs >= runsMax) return false;
+    if (runs >= runsMax || hasStrandedNode(candidate)) return false;
     runs++;
     if (!(await fails(candidate))) return false;
     smallest = candidate;
@@ -81,10 +82,17 @@ function withoutNode(plan: Plan, name: string): Plan {
   });
   return {
     ...plan,
-    nodes: plan.nodes.filter((node) => node.name !== name).map((node) => ({ ...node, peers: node.peers.filter((peer) => peer !== name) })),
+    nodes: plan.nodes
+      .filter((node) => node.name !== name)
+      .map((node) => ({ ...node, peers: node.peers.filter((peer) => machineAt(peer) !== name) })),
     operations: plan.operations.filter((operation) => operation.node !== name),
     faults,
   };
+}
+
+/** A node that has nobody left to join never converges, which would replace the failure being shrunk. */
+function hasStrandedNode({ nodes }: Plan): boolean {
+  return nodes.some(({ joins, peers }) => joins === true && peers.length === 0);
 }
 
 /** Ends the plan just after its last event. */

@@ -51,3 +51,12 @@ test("shrinking stops after runsMax runs", async (t) => {
   t.is(await shrink(plan, fails, { runsMax: 10 }), plan);
   t.is(runs, 10);
 });
+
+test("a node stays while another joins only through it, under any spelling of its address", async (t) => {
+  const nodes = [
+    { name: "n1", peers: [], startMs: 0 },
+    { name: "n2", peers: ["n1~b"], startMs: 0, joins: true },
+  ];
+  const needsJoiner = async (plan: Plan) => plan.nodes.some(({ name }) => name === "n2");
+  t.deepEqual((await shrink({ ...planted(), nodes }, needsJoiner, { runsMax: 100 })).nodes, nodes);
+});
