@@ -150,6 +150,34 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "if (replica.self.id !== formerId) this.mayGo.add(formerId);",
     replace: "",
   },
+  {
+    plan: "writes-during-first-copy",
+    name: "the checks blame a first copy for the pushes that overtake it",
+    file: "lib/sim/world/trace.ts",
+    find: "!wasSmall && isTooCostly",
+    replace: "isTooCostly",
+  },
+  {
+    plan: "second-ring",
+    name: "the checks expect a second ring to wait for the values of the first",
+    file: "lib/sim/checks/readiness.ts",
+    find: "return isOffered &&",
+    replace: "return sources.length > 0 &&",
+  },
+  {
+    plan: "address-taken-over",
+    name: "the operator never forgets a member whose address another has taken over",
+    file: "lib/sim/ring/convergence.ts",
+    find: " || isTakenOver(address)",
+    replace: "",
+  },
+  {
+    plan: "deadline-of-lost-member",
+    name: "the checks let no deadline wait for a lost member",
+    file: "lib/sim/checks/collections.ts",
+    find: " && !awaitsMembers",
+    replace: "",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

@@ -7,6 +7,7 @@ import { ringOf } from "../../cluster/ring/ring.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import type { World } from "../world/world.ts";
 import type { WriteRecord } from "./ledger.ts";
+import { machineAt } from "../world/address-aliases.ts";
 
 interface Readiness extends Pick<Filling, "onEvent" | "onTick"> {
   readonly completeness: Completeness;
@@ -33,7 +34,7 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
       return;
     }
     const share = earlier.filter(
-      (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(replica, record, mark.isSet),
+      (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(world, replica, record, mark.isSet),
     );
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
     isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
@@ -67,11 +68,13 @@ function isFilled({ disks, plan: { ring } }: World, name: string, { key }: Write
 }
 
 /** Whether the value belongs to the node's share, and the node sees a copy that it must wait for. */
-function isOwed(replica: Replica, { key }: WriteRecord, wasFilling: boolean): boolean {
+function isOwed({ disks }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
   const ring = ringOf(replica);
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
   if (ring === undefined) return sources.some((peer) => hasMore(peer, wasFilling ? 0 : replica.store.count));
-  return sources.length > 0 && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
+  // A wiped first node may found a second ring (founding.ts), whose members cannot know the values of the first.
+  const isOffered = sources.some(({ address }) => disks.get(machineAt(address))?.knows(dot));
+  return isOffered && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
 }
 
 function hasMore({ isUp, summary }: ClusterMember, count: number): boolean {

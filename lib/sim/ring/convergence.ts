@@ -58,8 +58,12 @@ export function checkRing(world: World, machines: readonly Machine[]): void {
 export function operateRing(world: World, machines: readonly Machine[]): void {
   const running = machines.filter(({ isRunning }) => isRunning);
   // A node that has both moved and lost its folder does not replace its former self.
+  const hasMoved = (address: string) => (world.addresses.get(machineAt(address)) ?? address) !== address;
+  // Nor does a member that takes over its address, as a copied folder does whose original never returns.
+  const isTakenOver = (address: string) =>
+    machines.some(({ name, id, copiedId }) => name === machineAt(address) && id !== undefined && id === copiedId);
   const isGone = (id: string, address: string) =>
-    machines.every((machine) => machine.id !== id) && (world.addresses.get(machineAt(address)) ?? address) !== address;
+    machines.every((machine) => machine.id !== id) && (hasMoved(address) || isTakenOver(address));
   // Forgetting the old address of a moved node removes it from the table, until it has reported its new one.
   for (const { name, id } of machines) if (world.addresses.has(name) && id !== undefined) world.moves.mayGo.add(id);
   for (const machine of running) machine.forgetRetired(isGone);

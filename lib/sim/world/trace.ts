@@ -8,9 +8,14 @@ import type { World } from "./world.ts";
 interface Reporter {
   readonly name: string;
   readonly disk: Disk;
+  readonly store: { readonly count: number } | undefined;
 }
 
-export function traceEvent(world: World, { name, disk }: Reporter, view: Observer, event: ReplicaEvent): void {
+/** How many values each machine held when its repair began. */
+const countsAtStart = new WeakMap<Reporter, number>();
+
+export function traceEvent(world: World, machine: Reporter, view: Observer, event: ReplicaEvent): void {
+  const { name, disk } = machine;
   world.log(() => `${name} reports ${describe(event)}`);
   switch (event.kind) {
     case "sibling-created":
@@ -36,14 +41,17 @@ export function traceEvent(world: World, { name, disk }: Reporter, view: Observe
     case "refused":
       if (event.reason === "no-room" && mayLackRoom(world.plan)) return;
       return world.fail("peer-refused", `${name} rejected a message from ${event.peer}: ${event.why}`);
+    case "repair-started":
+      return void countsAtStart.set(machine, machine.store?.count ?? 0);
     case "repair-ended":
-      return onRepairEnded(world, name, view, event.receipt);
+      return onRepairEnded(world, machine, view, event.receipt);
     default:
   }
 }
 
-function onRepairEnded(world: World, name: string, view: Observer, receipt: RepairReceipt): void {
+function onRepairEnded(world: World, machine: Reporter, view: Observer, receipt: RepairReceipt): void {
   const { coverage } = world;
+  const { name, store } = machine;
   view.checkSeen();
   if (receipt.result === "joined") coverage.count(`${receipt.kind}-joined`);
   for (const [why, path] of REASONS) if (receipt.why.startsWith(why)) coverage.count(path);
@@ -52,7 +60,9 @@ function onRepairEnded(world: World, name: string, view: Observer, receipt: Repa
   // Simulated stores never lose data unnoticed, so their removal accounting must always justify their deletions.
   if (receipt.kept > 0) world.fail("deletions-held-back", `${name} keeps ${receipt.kept} values that ${receipt.peer} has deleted`);
   if (receipt.result === "joined" && receipt.why.endsWith("lists its dots")) coverage.count("dots-joined");
-  if (isTooCostly(world, receipt))
+  // A small store is rightly copied. Writes during that copy arrive twice, however many they are.
+  const wasSmall = Math.min(countsAtStart.get(machine) ?? 0, store?.count ?? 0) <= SMALL_STORE_ENTRIES;
+  if (!wasSmall && isTooCostly(world, receipt))
     world.fail("repair-too-costly", `${name} fetched ${receipt.entriesIn} entries for ${receipt.differences} differences: ${receipt.why}`);
   if (receipt.requests > 2) coverage.count("repair-many-pages");
   if (receipt.dropped > 0) coverage.count("dropped", receipt.dropped);
