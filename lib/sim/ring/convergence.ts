@@ -60,8 +60,8 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   // A node that has both moved and lost its folder does not replace its former self.
   const hasMoved = (address: string) => (world.addresses.get(machineAt(address)) ?? address) !== address;
   // Nor does a member that takes over its address, as a copied folder does whose original never returns.
-  const isTakenOver = (address: string) =>
-    machines.some(({ name, id, copiedId }) => name === machineAt(address) && id !== undefined && id === copiedId);
+  const takers = running.filter(({ id, copiedId }) => id === copiedId && machines.filter((other) => other.id === id).length === 1);
+  const isTakenOver = (address: string) => takers.some(({ name }) => name === machineAt(address));
   const isGone = (id: string, address: string) =>
     machines.every((machine) => machine.id !== id) && (hasMoved(address) || isTakenOver(address));
   // Forgetting the old address of a moved node removes it from the table, until it has reported its new one.
