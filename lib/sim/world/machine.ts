@@ -331,7 +331,13 @@ export class Machine implements Receiver {
 
   /** Forgets the members whose machines are gone for good, if this node has noticed that they are down. */
   forgetRetired(isGone: (id: string, address: string) => boolean = () => false): void {
-    for (const { id, address, isUp } of this.#running?.node.replica.membership.members() ?? []) {
+    if (this.#running === undefined) return;
+    const { membership, members } = this.#running.node.replica;
+    // A member at this node's own address is never contacted, but `concord members` lists it.
+    const displaced = members.rows
+      .filter(({ belongs, addresses }) => belongs === "here" && addresses.join() === this.#address)
+      .map(({ id }) => ({ id, address: this.#address, isUp: id === this.id }));
+    for (const { id, address, isUp } of [...membership.members(), ...displaced]) {
       const isRetired = this.#world.disks.get(machineAt(address))?.isRetired === true;
       if (!isUp && (isRetired || isGone(id, address))) this.operate({ type: "forget", id, address });
     }
