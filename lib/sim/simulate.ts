@@ -4,6 +4,7 @@
  * The product uses promises in only two places: disk writes and client writes. After each event that resolves one, its continuations run to
  * completion before the next event starts.
  */
+import { WAIT_FACTOR } from "../cluster/primary/last-primary.ts";
 import { Clients } from "./world/clients.ts";
 import { checkCollections, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
 import { checkExpiringCollections, hasExpiringCollections, scheduleExpiringClients } from "./checks/expiring-collections.ts";
@@ -140,9 +141,12 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
 async function idle(world: World, machines: readonly Machine[], checkPrimary: (() => void) | undefined): Promise<void> {
   const { plan, events } = world;
   const checkMembers = (): void => checkAllKnown(world, machines);
+  // A last primary that has both moved and lost its folder is awaited for the whole time.
+  const isAwaiting = machines.some(({ running }) => running?.node.primary?.status().waitsFor !== undefined);
+  const waitMs = isAwaiting ? WAIT_FACTOR * plan.primary!.failoverMs : 0;
   const phases = [
     { forMs: ROUNDS_TO_KNOW_ALL * ROUND_MS - NEXT_SWEEP_MS, check: checkMembers },
-    { forMs: SETTLING_SYNCS * (plan.primary?.limits?.syncMs ?? 0), check: checkPrimary },
+    { forMs: waitMs + SETTLING_SYNCS * (plan.primary?.limits?.syncMs ?? 0), check: checkPrimary },
   ];
   for (const { forMs, check } of phases) {
     for (let leftMs = forMs; leftMs > 0; leftMs -= IDLE_STEP_MS) {
