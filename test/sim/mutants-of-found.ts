@@ -178,6 +178,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: " && !awaitsMembers",
     replace: "",
   },
+  {
+    plan: "twin-primaries",
+    name: "two copies of one folder both stay primary",
+    file: "lib/cluster/primary/ranking.ts",
+    find: " || byProcess",
+    replace: "",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

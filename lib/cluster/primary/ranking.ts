@@ -35,9 +35,10 @@ export interface Strength {
   readonly followers: number;
 }
 
-/** Positive if `a` keeps its claim. */
+/** Positive if `a` keeps its claim. Two copies of one folder can claim the same term under the same id, so the process breaks that tie. */
 export function compareStrength(a: Strength, b: Strength): number {
-  return a.followers - b.followers || compareClaims(a.claim, b.claim);
+  const byProcess = Number(a.claim.instance > b.claim.instance) - Number(a.claim.instance < b.claim.instance);
+  return a.followers - b.followers || compareClaims(a.claim, b.claim) || byProcess;
 }
 
 /**

@@ -61,7 +61,7 @@ export class RulesWithoutQuorum implements ElectionRules {
     const kept = peers.find(({ member }) => member.id === claim.id)?.member.name ?? "";
     this.#report(this.#parts.splits.onYielded(kept, Math.max(leader.sinceMs, report?.sinceMs ?? 0), now.wallMs));
     // Outbids the other primary, so that it fetches this side's writes before it goes on.
-    return compareClaims(claim, leader.claim) > 0 ? { term: claim.term + 1, id: NOBODY, instance: NOBODY } : undefined;
+    return compareClaims(claim, leader.claim) >= 0 ? { term: claim.term + 1, id: NOBODY, instance: NOBODY } : undefined;
   }
 
   #merge(catchUp: CatchUp, votes: readonly Reached[], { peers, reached, now, nowMs }: View): Progress {

@@ -168,6 +168,24 @@ test("after a split the side with more followers keeps the role, has the other's
   for (const other of others) t.deepEqual(statusOf(other).splits, [split]);
 });
 
+test("of two primaries with the same id and term, one yields, and the other fetches its writes under a new term", async (t) => {
+  const cluster = new Cluster(["a", "b"]);
+  cluster.isolated = await cluster.start("a", { id: "copied!!" });
+  await cluster.start("b", { id: "copied!!" });
+  await cluster.pass(15_000);
+  t.deepEqual(
+    cluster.serving.map((twin) => statusOf(twin).term),
+    [1, 1],
+  );
+  await Promise.all(cluster.serving.map((twin) => put(twin, nameOf(twin))));
+  cluster.isolated = undefined;
+  await cluster.pass(20_000);
+  t.is(cluster.serving.length, 1);
+  const kept = cluster.serving[0]!;
+  t.like(statusOf(kept), { term: 3, hasSecondCopy: true, splits: { length: 1 } });
+  t.true(...everyOf(["a", "b"], (key) => kept.kv.get(key) !== undefined));
+});
+
 test("a request fails as unavailable when no primary appears in time, and as stopping when its node stops", async (t) => {
   const cluster = new Cluster(["a", "b"]);
   const { node } = await cluster.start("a");
