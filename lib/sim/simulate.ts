@@ -6,7 +6,7 @@
  */
 import { WAIT_FACTOR } from "../cluster/primary/last-primary.ts";
 import { Clients } from "./world/clients.ts";
-import { checkCollections, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
+import { checkCollections, checkNoLeftovers, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
 import { checkExpiringCollections, hasExpiringCollections, scheduleExpiringClients } from "./checks/expiring-collections.ts";
 import { checkStreamRecords, hasStreamRecords, scheduleStreamClients } from "./checks/stream-records.ts";
 import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts";
@@ -147,6 +147,7 @@ async function idle(world: World, machines: readonly Machine[], checkPrimary: ((
   const phases = [
     { forMs: ROUNDS_TO_KNOW_ALL * ROUND_MS - NEXT_SWEEP_MS, check: checkMembers },
     { forMs: waitMs + SETTLING_SYNCS * (plan.primary?.limits?.syncMs ?? 0), check: checkPrimary },
+    { forMs: 0, check: hasCollections(plan) ? () => checkNoLeftovers(world, machines) : undefined },
   ];
   for (const { forMs, check } of phases) {
     for (let leftMs = forMs; leftMs > 0; leftMs -= IDLE_STEP_MS) {

@@ -185,6 +185,20 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: " || byProcess",
     replace: "",
   },
+  {
+    plan: "late-leftover",
+    name: "a deadline without members is never swept",
+    file: "lib/cluster/replica/collection-sweep.ts",
+    find: "for (const key of leftovers.keys)",
+    replace: "for (const key of leftovers.keys.slice(0, 0))",
+  },
+  {
+    plan: "forgotten-founder",
+    name: "the checks expect a founder back that was forgotten before it shared its id",
+    file: "lib/sim/checks/peers.ts",
+    find: "(b) => areApart(a, b)",
+    replace: "(b) => areStrangers(a, b)",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

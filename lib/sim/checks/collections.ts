@@ -92,10 +92,6 @@ function dotsByMember(store: Store): string[] | undefined {
 
 /** Call this when the nodes have converged. */
 export function checkCollections(world: World, machines: readonly Machine[]): void {
-  // Only a primary sweeps, and it keeps the deadline of members that its disk has lost, because they may still return.
-  const awaitsMembers = machines.some(
-    ({ running }) => running!.node.primary?.route === "here" && running!.kv.stores.storeOf(KEY).quarantine.hasLostMembers(KEY),
-  );
   const versions = holdersOf(world, machines, KEY).map(({ name, store, kv }) => {
     const stored = NAMES.filter((_, at) => dotsByMember(store)?.[at] !== "");
     const value = kv.get(KEY);
@@ -103,9 +99,20 @@ export function checkCollections(world: World, machines: readonly Machine[]): vo
     const shown = members.map((member) => member.charAt(0)).sort();
     if (shown.join() !== stored.join() || (value?.collection?.count ?? 0) !== stored.length)
       world.fail("wrong-members", `${name} stores ${stored.join()}, but shows ${shown.join()} and counts ${value?.collection?.count}`);
-    if (stored.length === 0 && !awaitsMembers && store.reader.range(COLLECTION_ROWS, prefixEnd(COLLECTION_ROWS), 1).rows.length > 0)
-      world.fail("wrong-members", `${name} keeps rows of an empty collection`);
     return `${value?.tag} ${members.join()}`;
   });
   if (new Set(versions).size > 1) world.fail("wrong-members", `the nodes show different collections: ${versions.join("; ")}`);
+}
+
+/** A deadline without members is swept only after a further round of pings, so call this well after the convergence. */
+export function checkNoLeftovers(world: World, machines: readonly Machine[]): void {
+  // Only a primary sweeps, and it keeps the deadline of members that its disk has lost, because they may still return.
+  const awaitsMembers = machines.some(
+    ({ running }) => running!.node.primary?.route === "here" && running!.kv.stores.storeOf(KEY).quarantine.hasLostMembers(KEY),
+  );
+  for (const { name, store } of holdersOf(world, machines, KEY)) {
+    const isEmpty = dotsByMember(store)?.every((dots) => dots === "") === true;
+    if (isEmpty && !awaitsMembers && store.reader.range(COLLECTION_ROWS, prefixEnd(COLLECTION_ROWS), 1).rows.length > 0)
+      world.fail("wrong-members", `${name} keeps rows of an empty collection`);
+  }
 }

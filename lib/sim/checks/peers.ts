@@ -70,9 +70,10 @@ export function haveFormedSeparately({ plan, clusterIds }: World, machines: read
   // A node that restarted without its data and is still alone is recognised by its address.
   const isBack = (a: Machine) => a.met.size > 0 && a.remembered?.cluster.isAlone === true;
   const areStrangers = (a: Machine, b: Machine) => !hasMet(a, b) && !(lists(a, b) && lists(b, a)) && !isBack(a);
+  // Forgetting a member before the cluster has an id undoes both the meeting and the flag.
+  const hasForgotten = (a: Machine, b: Machine) => a.remembered?.members.some(({ id, belongs }) => id === b.id && belongs === "forgotten");
+  const areApart = (a: Machine, b: Machine) => areStrangers(a, b) || hasForgotten(a, b) === true || hasForgotten(b, a) === true;
   const formed = machines.filter((machine) => idsOf(machine).length > 0);
-  const verdicts = formed.flatMap((a) =>
-    formed.filter((b) => !idsOf(a).some((id) => idsOf(b).includes(id))).map((b) => areStrangers(a, b)),
-  );
+  const verdicts = formed.flatMap((a) => formed.filter((b) => !idsOf(a).some((id) => idsOf(b).includes(id))).map((b) => areApart(a, b)));
   return verdicts.length > 0 && verdicts.every(Boolean);
 }
