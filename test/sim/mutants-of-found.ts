@@ -199,6 +199,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "(b) => areApart(a, b)",
     replace: "(b) => areStrangers(a, b)",
   },
+  {
+    plan: "clock-set-while-guessing",
+    name: "the checks expect a guessed time to ignore a clock that is set",
+    file: "lib/sim/world/faults.ts",
+    find: "machine.running?.clock.followsSystemClock === true",
+    replace: "false",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

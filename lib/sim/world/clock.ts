@@ -46,7 +46,7 @@ export class MachineClock implements Clock {
     const saved = this.#saved === undefined ? undefined : decodeSavedTime(this.#saved);
     const time = new ClusterTime({ now: this.now(), boot, saved, stampMs: 0, isEmpty });
     started?.(time.isGuessed && this.#offsetMs !== 0);
-    return new NodeClock(this, time);
+    return new NodeClock(this, time, isEmpty);
   }
 
   keep(time: ClusterTime): void {
@@ -59,10 +59,16 @@ export class MachineClock implements Clock {
 export class NodeClock implements Clock {
   readonly time: ClusterTime;
   readonly #machine: MachineClock;
+  readonly #startedEmpty: boolean;
 
-  constructor(machine: MachineClock, time: ClusterTime) {
+  constructor(machine: MachineClock, time: ClusterTime, startedEmpty: boolean) {
+    this.#startedEmpty = startedEmpty;
     this.#machine = machine;
     this.time = time;
+  }
+
+  get followsSystemClock(): boolean {
+    return this.time.isGuessed && !this.#startedEmpty;
   }
 
   /** The maximum over all process lifetimes, because timestamps never decrease. */

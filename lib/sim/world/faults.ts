@@ -96,6 +96,8 @@ export class Faults {
         return machine.pause(events.nowMs + fault.forMs);
       case "clock":
         coverage.count(Math.abs(fault.offsetMs) >= 3_600_000 ? "clock-hour" : "clock-back");
+        // A node that has restarted with a guessed time takes a newly set clock for a correction.
+        if (machine.running?.clock.followsSystemClock === true) this.#world.lifetimes.start(machine.name, fault.offsetMs !== 0);
         return machine.clock.set(fault.offsetMs);
       case "discovered":
         return machine.discover(this.#machines.get(fault.other));
