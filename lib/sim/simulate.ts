@@ -4,7 +4,6 @@
  * The product uses promises in only two places: disk writes and client writes. After each event that resolves one, its continuations run to
  * completion before the next event starts.
  */
-import { WAIT_FACTOR } from "../cluster/primary/last-primary.ts";
 import { Clients } from "./world/clients.ts";
 import { checkCollections, checkNoLeftovers, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
 import { checkExpiringCollections, hasExpiringCollections, scheduleExpiringClients } from "./checks/expiring-collections.ts";
@@ -44,6 +43,9 @@ const NEXT_SWEEP_MS = 2_000;
 
 /** Equal data may come before the election. On slow disks that takes up to 20 syncs, and the admission of the voters 10 more. */
 const SETTLING_SYNCS = 30;
+
+/** The longest wait for the last primary that the manual allows, in failover times. */
+const LAST_PRIMARY_FAILOVERS = 20;
 
 const IDLE_STEP_MS = 2_000;
 
@@ -143,7 +145,7 @@ async function idle(world: World, machines: readonly Machine[], checkPrimary: ((
   const checkMembers = (): void => checkAllKnown(world, machines);
   // A last primary that has both moved and lost its folder is awaited for the whole time.
   const isAwaiting = machines.some(({ running }) => running?.node.primary?.status().waitsFor !== undefined);
-  const waitMs = isAwaiting ? WAIT_FACTOR * plan.primary!.failoverMs : 0;
+  const waitMs = isAwaiting ? LAST_PRIMARY_FAILOVERS * plan.primary!.failoverMs : 0;
   const phases = [
     { forMs: ROUNDS_TO_KNOW_ALL * ROUND_MS - NEXT_SWEEP_MS, check: checkMembers },
     { forMs: waitMs + SETTLING_SYNCS * (plan.primary?.limits?.syncMs ?? 0), check: checkPrimary },

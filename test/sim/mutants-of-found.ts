@@ -168,7 +168,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "address-taken-over",
     name: "the operator never forgets a member whose address another has taken over",
     file: "lib/sim/ring/convergence.ts",
-    find: " || isTakenOver(address)",
+    find: " || isTakenOver(id, address)",
     replace: "",
   },
   {

@@ -6,7 +6,7 @@ import type { ElectionPeer, Reached } from "./peer.ts";
 import { highestOf } from "./ranking.ts";
 
 /** The longest wait, in failover times from the start of this node. */
-export const WAIT_FACTOR = 20;
+const WAIT_FACTOR = 20;
 
 export class LastPrimary {
   /** The name of the last primary, if this node has gone on without it. */

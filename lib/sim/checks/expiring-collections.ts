@@ -14,11 +14,12 @@ import type { Kv, KvOperation } from "../../core/interface/kv.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world/world.ts";
+import type { Node } from "../../cluster/node/node.ts";
 
 /** The part of a simulated machine that the clients and checks of collections use. */
 export interface Machine {
   readonly name: string;
-  readonly running: { readonly kv: NodeKv } | undefined;
+  readonly running: { readonly kv: NodeKv; readonly node: Node } | undefined;
   whenAwake(task: () => void): void;
 }
 

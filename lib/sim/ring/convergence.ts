@@ -60,10 +60,10 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   // A node that has both moved and lost its folder does not replace its former self.
   const hasMoved = (address: string) => (world.addresses.get(machineAt(address)) ?? address) !== address;
   // Nor does a member that takes over its address, as a copied folder does whose original never returns.
-  const takers = running.filter(({ id, copiedId }) => id === copiedId && machines.filter((other) => other.id === id).length === 1);
-  const isTakenOver = (address: string) => takers.some(({ name }) => name === machineAt(address));
+  const takers = running.filter(({ id, original }) => original?.disk.isRetired === true && id === original.id);
+  const isTakenOver = (id: string, address: string) => id !== "" && takers.some(({ name }) => name === machineAt(address));
   const isGone = (id: string, address: string) =>
-    machines.every((machine) => machine.id !== id) && (hasMoved(address) || isTakenOver(address));
+    machines.every((machine) => machine.id !== id) && (hasMoved(address) || isTakenOver(id, address));
   // Forgetting the old address of a moved node removes it from the table, until it has reported its new one.
   for (const { name, id } of machines) if (world.addresses.has(name) && id !== undefined) world.moves.mayGo.add(id);
   for (const machine of running) machine.forgetRetired(isGone);

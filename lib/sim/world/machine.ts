@@ -59,8 +59,8 @@ export class Machine implements Receiver {
   readonly clock: MachineClock;
   /** The node id saved in the data directory. */
   id: string | undefined;
-  /** The id that came with a copy of another machine's data directory. */
-  copiedId: string | undefined;
+  /** The machine whose data directory was copied here, and the id that came with it. */
+  original: { readonly disk: Disk; readonly id: string | undefined } | undefined;
   /** The member list saved in the data directory. */
   remembered: Remembered | undefined;
   /** The voter's record in the data directory. */
@@ -257,7 +257,7 @@ export class Machine implements Receiver {
     if (fate === "empty" || fate === "twin") this.clock.forget(other?.clock);
     if (fate === "twin") this.disk.copyFrom(other!.disk);
     if (fate === "empty" || fate === "twin") [this.id, this.remembered] = fate === "twin" ? [other!.id, other!.remembered] : [];
-    if (fate === "twin") this.copiedId = this.id;
+    if (fate === "twin") this.original = { disk: other!.disk, id: this.id };
     if (fate === "copy") this.disk.restoreCopy();
     if (fate === "broken-record" && !(this.voterRecord?.list.hasOneHistory === true && this.disk.loseLastBatch())) return;
     this.#hasBrokenRecord ||= fate === "broken-record";

@@ -42,7 +42,8 @@ export function traceEvent(world: World, machine: Reporter, view: Observer, even
       if (event.reason === "no-room" && mayLackRoom(world.plan)) return;
       return world.fail("peer-refused", `${name} rejected a message from ${event.peer}: ${event.why}`);
     case "repair-started":
-      return void countsAtStart.set(machine, machine.store?.count ?? 0);
+      countsAtStart.set(machine, machine.store?.count ?? 0);
+      return;
     case "repair-ended":
       return onRepairEnded(world, machine, view, event.receipt);
     default:
