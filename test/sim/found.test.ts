@@ -6,7 +6,7 @@ import { simulate } from "../../lib/sim/simulate.ts";
 import { longTest } from "../support/long.ts";
 import { foundPlan, seedOf } from "./mutant-seeds.ts";
 import { FOUND_MUTANTS } from "./mutants-of-found.ts";
-import { compared, including } from "../support/explained.ts";
+import { compared, including, someOf } from "../support/explained.ts";
 
 for (const mutant of FOUND_MUTANTS) {
   longTest(`the plan ${mutant.plan} passes`, async (t) => {
@@ -40,4 +40,14 @@ test.serial("a copy that was filled before a restart may lag while the node fill
   ];
   const seen = transcript.flatMap((line) => situation.filter((step) => line.includes(step)));
   t.true(seen.join().includes(situation.join()), "the seed still plays this situation");
+});
+
+longTest("a deposed primary may report an unknown outcome after the next failure has begun", async (t) => {
+  t.is((await simulate(generatePlan(1_798_757_271_025, { primary: "voters" }))).failure, undefined);
+});
+
+longTest("the final check outlasts the wait for a last primary that never returns", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(1_798_755_576_222, { primary: true }), { transcript: true });
+  t.is(failure, undefined);
+  t.true(...someOf(transcript, (line) => line.includes("primary-missed")));
 });

@@ -32,6 +32,9 @@ export class Failures {
   #wonTerm: number | undefined;
   /** The primary that was last paused or cut off. It may not know the outcome of its requests. */
   #paused: Machine | undefined;
+  /** The terms that such a primary has lost. Their requests may end only after the next failure has begun. */
+  readonly #lostTerms = new Set<number>();
+  #pausedTerm = 0;
   #changes = 0;
   /** The writes that clients were told of, or have read. */
   readonly #shown = new Context();
@@ -75,6 +78,8 @@ export class Failures {
     this.#untilMs = events.nowMs + failure.forMs + 1;
     this.#keeper = isAtPrimary ? undefined : primary;
     this.#wonTerm = undefined;
+    if (this.#paused !== undefined && this.#paused !== primary) this.#lostTerms.add(this.#pausedTerm);
+    this.#pausedTerm = primary.running!.node.primary!.status().term;
     this.#paused = isAtPrimary && ["pause", "stall", "isolate", "firewall"].includes(failure.how) ? primary : undefined;
     if (isAtPrimary) this.#expectTakeover(failure);
     this.#inject(failure, victim, isAtPrimary ? follower : primary);
@@ -96,9 +101,10 @@ export class Failures {
     this.#wonTerm = event.primary.term;
   }
 
-  onUnknownOutcome(machine: Machine): void {
+  onUnknownOutcome(machine: Machine, term: number): void {
     this.#world.coverage.count("unknown-outcome");
-    if (this.#isSingle && machine !== this.#paused) this.#world.fail("needless-error", `${machine.name} does not know an outcome`);
+    if (this.#isSingle && machine !== this.#paused && !this.#lostTerms.has(term))
+      this.#world.fail("needless-error", `${machine.name} does not know an outcome`);
   }
 
   #isWhole(primary: Machine): boolean {

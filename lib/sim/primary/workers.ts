@@ -106,7 +106,7 @@ export class Workers {
     } catch (error) {
       if (!(error instanceof ConcordError) || !EXPECTED.has(error.code))
         world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
-      else if (error.code === "unknown-outcome") failures.onUnknownOutcome(machine);
+      else if (error.code === "unknown-outcome") failures.onUnknownOutcome(machine, term);
     }
   }
 
