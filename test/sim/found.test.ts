@@ -28,6 +28,13 @@ test("a ring's node that lists no peers never leaves without a receipt, because 
   t.false(...including(peersOfLeavers, 0));
 });
 
+test("a ring's node whose only listed peer goes for good never leaves without a receipt", (t) => {
+  const { nodes, faults } = generatePlan(1_798_757_519_264, { ring: true });
+  t.deepEqual(nodes[0]!.peers, ["n1", "n2"]);
+  t.true(...someOf(faults, (fault) => fault.kind === "retire" && fault.node === "n2"));
+  t.false(...someOf(faults, (fault) => fault.kind === "left" && fault.node === "n1"));
+});
+
 test.serial("a copy that was filled before a restart may lag while the node fills its other copies", async (t) => {
   const { failure, transcript } = await simulate(generateYoungPlan(210_080_015, { ring: true }), { transcript: true });
   t.is(failure, undefined);

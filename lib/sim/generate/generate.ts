@@ -81,9 +81,12 @@ function generateRingPlan(seed: number, limits: PlanLimits): Plan {
   const changes = generateChanges(prng.fork("changes"), chosen, { names, endMs, operations });
   const moments = [...operations, ...duringMoves(prng.fork("moments"), nodes, changes)];
   const faults = generateFaults(chosen, { prng: prng.fork("faults"), names, endMs, diskMs: settings.diskMs, operations: moments });
-  // No member calls a node that has left. If it also lists no peers and loses its member list, it is rightly a cluster of its own.
-  const cannotReturn = (fault: PlannedFault) =>
-    fault.kind === "left" && nodes.some(({ name, peers }) => name === fault.node && peers.length === 0);
+  // No member calls a node that has left. If it also loses its member list, and lists no peer that stays, it is rightly a cluster of its own.
+  const gone = changes.flatMap((change) =>
+    change.kind === "retire" || (change.kind === "leave" && change.returnsAfterMs === undefined) ? change.node : [],
+  );
+  const stranded = nodes.filter(({ name, peers }) => peers.every((peer) => peer === name || gone.includes(peer)));
+  const cannotReturn = (fault: PlannedFault) => fault.kind === "left" && stranded.some(({ name }) => name === fault.node);
   const all = [...faults.filter((fault) => !cannotReturn(fault)), ...changes].sort((a, b) => a.atMs - b.atMs);
   return { seed, nodes: nodes.map(addSpellings(prng, chosen)), settings, ring, operations, faults: all, endMs };
 }
