@@ -3,6 +3,7 @@
  * hashes, like an attacker who has the program and the key. The test controls what it sends.
  */
 import { createServer, request, type IncomingMessage, type ServerResponse } from "node:http";
+import { buffer } from "node:stream/consumers";
 import type { ExecutionContext } from "ava";
 import { encodeSiblings } from "../../lib/core/data/codec.ts";
 import { Context } from "../../lib/core/data/context.ts";
@@ -59,9 +60,10 @@ export class HostilePeer {
 
   async #respond(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     if (!this.isReachable) return void outgoing.destroy();
-    const chunks: Buffer[] = [];
-    for await (const chunk of incoming) chunks.push(chunk as Buffer);
-    const decoded = decodeFrame(Buffer.concat(chunks));
+    // A node that stops abandons its request.
+    const body = await buffer(incoming).catch(() => undefined);
+    if (body === undefined) return;
+    const decoded = decodeFrame(body);
     if (!decoded.ok) return void outgoing.writeHead(400).end();
     const { message } = decoded;
     if (message.kind === "ping") return void outgoing.end(encodeFrame(this.#pong(message.exchange)));

@@ -22,6 +22,7 @@ import {
 } from "../../support/hostile-peer.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { compared } from "../../support/explained.ts";
+import { INCARNATIONS_MAX } from "../../../lib/core/data/codec.ts";
 
 const KEYS = 20;
 
@@ -64,6 +65,9 @@ interface Case {
 }
 
 const forged = (dot: Dot) => siblingOf("k1", "forged", dot, { digest: "d".repeat(16) });
+
+const identities = (letter: string, count: number): Context =>
+  Context.of(Array.from({ length: count }, (_, i) => ({ incarnation: String(i).padStart(8, letter), counter: 1 })));
 
 const CASES: Readonly<Record<string, Case>> = {
   "a summary that matches no reply": {
@@ -114,13 +118,11 @@ const CASES: Readonly<Record<string, Case>> = {
     result: "interrupted",
   },
   "a context with too many identities": {
-    lie:
-      ({ peer }) =>
-      (request) => {
-        const covered = new Context();
-        for (let i = 0; i < 40_000; i++) covered.add({ incarnation: String(peer.requests * 40_000 + i).padStart(8, "i"), counter: 1 });
-        return peer.answer(request, { covered, more: true });
-      },
+    lie: ({ peer }) => {
+      // Each page is within the limit. They are built in advance, because this peer shares its thread with the node's timeouts.
+      const [first, second] = [identities("a", 100), identities("b", INCARNATIONS_MAX - 50)];
+      return (request) => peer.answer(request, { covered: request.seen.covers(first) ? second : first, more: true });
+    },
     reason: "context",
     result: "interrupted",
   },
