@@ -95,10 +95,7 @@ export class Faults {
         coverage.count("pause");
         return machine.pause(events.nowMs + fault.forMs);
       case "clock":
-        coverage.count(Math.abs(fault.offsetMs) >= 3_600_000 ? "clock-hour" : "clock-back");
-        // A node that has restarted with a guessed time takes a newly set clock for a correction.
-        if (machine.running?.clock.followsSystemClock === true) this.#world.lifetimes.start(machine.name, fault.offsetMs !== 0);
-        return machine.clock.set(fault.offsetMs);
+        return this.#setClock(machine, fault.offsetMs);
       case "discovered":
         return machine.discover(this.#machines.get(fault.other));
       case "forgotten":
@@ -191,6 +188,13 @@ export class Faults {
         machine.start();
       }
     });
+  }
+
+  #setClock(machine: Machine, offsetMs: number): void {
+    this.#world.coverage.count(Math.abs(offsetMs) >= 3_600_000 ? "clock-hour" : "clock-back");
+    // A node that has restarted with a guessed time takes a newly set clock for a correction.
+    if (machine.running?.clock.followsSystemClock === true) this.#world.lifetimes.start(machine.name, offsetMs !== 0);
+    machine.clock.set(offsetMs);
   }
 
   #onLeft(machine: Machine, returnsAfterMs: number | undefined): void {
