@@ -206,6 +206,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "machine.running?.clock.followsSystemClock === true",
     replace: "false",
   },
+  {
+    plan: "gap-of-a-twin",
+    name: "a repair from the original closes the gap of its copy",
+    file: "lib/cluster/replica/copy.ts",
+    find: " && (extras?.instance ?? member.instance) === member.instance",
+    replace: "",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

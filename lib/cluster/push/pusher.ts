@@ -34,6 +34,8 @@ export interface PushPeer {
 }
 
 export interface PusherOptions {
+  /** This process, as named in its pings. */
+  readonly instance?: string;
   /** Returns undefined while this node may push freely. */
   readonly rights?: () => PushRights | undefined;
   /** A peer that lags by this many changes is left to repair. */
@@ -329,7 +331,7 @@ export class Pusher {
     const exchange = this.#nextExchange();
     stream.onSent(exchange, batch, this.position, monotonicMs);
     const own = this.#options.rights?.()?.extrasOf(end === this.position);
-    const extras = gap === undefined ? own : { ...own, gap };
+    const extras = gap === undefined ? own : { ...own, gap, instance: this.#options.instance };
     return [...outputs, { type: "send", to, message: { kind: "push", exchange, entries, context, ...(extras && { extras }) } }];
   }
 

@@ -89,7 +89,7 @@ export class Copy {
     this.postponement = new Postponement(store, options, () => membership.members().every(({ isUp }) => isUp));
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
-    this.pusher = new Pusher(store, peers, options, nextExchange);
+    this.pusher = new Pusher(store, peers, { ...options, instance: self.instance }, nextExchange);
     const collections = new CollectionSweep(
       store,
       () =>
@@ -227,11 +227,17 @@ export class Copy {
     const { outputs, accepted } = receivePush(deps, from, push, now.wallMs);
     if (this.peers.isSparse) this.#forward(from, push, outputs);
     const gap = push.extras?.gap;
-    const isRepaired = gap !== undefined && this.#membership.find(from)?.isUp === true && this.puller.onGap(from, gap, now);
+    const isRepaired = gap !== undefined && this.#reachesSender(from, push) && this.puller.onGap(from, gap, now);
     if (gap !== undefined) outputs.push(...this.puller.onTick(now));
     const extras = { instance: this.#instance, ...(isRepaired && { gap }) };
     outputs.push({ type: "reply", message: { kind: "push-ack", exchange, accepted, extras } });
     return outputs;
+  }
+
+  /** A node on a copied folder is taken for the original until they meet. A repair from the original would not close the copy's gap. */
+  #reachesSender(from: string, { extras }: Push): boolean {
+    const member = this.#membership.find(from);
+    return member?.isUp === true && (extras?.instance ?? member.instance) === member.instance;
   }
 
   #forward(from: string, { entries }: Push, outputs: Output[]): void {

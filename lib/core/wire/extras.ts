@@ -47,7 +47,7 @@ export interface Extras {
   readonly readsTokenHashes?: boolean | undefined;
   /** In a push: the receiver has missed changes, and is to repair. In its acknowledgement: it has (lib/cluster/push/push-stream.ts). */
   readonly gap?: number | undefined;
-  /** In the acknowledgement of a push: the process that holds the entries, as named in its pings. */
+  /** In a push with a gap, and in any acknowledgement: the process that holds the entries, as named in its pings. */
   readonly instance?: string | undefined;
   /** In a ping, while writes flow: the sender's context, or its recent part (lib/cluster/repair/postponement.ts). */
   readonly seen?: Context | undefined;
