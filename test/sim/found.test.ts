@@ -58,3 +58,7 @@ longTest("the final check outlasts the wait for a last primary that never return
   t.is(failure, undefined);
   t.true(...someOf(transcript, (line) => line.includes("primary-missed")));
 });
+
+longTest("a voter may stop between discarding a write and fetching the value that it had replaced", async (t) => {
+  t.is((await simulate(generatePlan(1_798_758_496_198, { primary: "voters" }))).failure, undefined);
+});

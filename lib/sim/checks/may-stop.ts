@@ -97,8 +97,9 @@ class Operator {
     const { name, disk } = this.#machine;
     if (this.#others.some((other) => other.disk.damaged)) return;
     const all = this.#others.map((other) => other.disk);
-    // A voter's rewind may have brought a value back here too.
-    const isRewound = ({ dot }: WriteRecord): boolean => this.#world.plan.primary?.voters !== undefined && disk.isLive(dot);
+    // A voter's rewind may have brought a value back here too, or have forgotten its dot in order to fetch it again.
+    const isRewound = ({ dot }: WriteRecord): boolean =>
+      this.#world.plan.primary?.voters !== undefined && (disk.isLive(dot) || !disk.knows(dot));
     const revived = deleted.find((record) => !isRewound(record) && fateOf(record, all) === "live");
     if (revived !== undefined) this.#world.fail("only-copy", `${name} may stop, but no other disk knows that ${revived.key} was replaced`);
     for (const record of records.filter(({ dot }) => disk.isLive(dot))) {
