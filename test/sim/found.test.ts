@@ -62,3 +62,7 @@ longTest("the final check outlasts the wait for a last primary that never return
 longTest("a voter may stop between discarding a write and fetching the value that it had replaced", async (t) => {
   t.is((await simulate(generatePlan(1_798_758_496_198, { primary: "voters" }))).failure, undefined);
 });
+
+longTest("no rotation is expected of a ring's node that has lost its table", async (t) => {
+  t.is((await simulate(generatePlan(1_798_758_991_065, { ring: "zones" }))).failure, undefined);
+});
