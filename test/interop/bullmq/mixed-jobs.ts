@@ -24,7 +24,9 @@ export function mixedJobs({ Queue, Worker, QueueEvents, FlowProducer }: BullMq, 
     const process = ({ data: { n }, attemptsMade }: { data: { n: number }; attemptsMade: number }): Promise<number> =>
       n % 4 === 2 && attemptsMade === 0 ? Promise.reject(new Error("the first attempt fails")) : Promise.resolve(n);
     const worker = keep(new Worker("jobs", process, settings));
-    const events = keep(new QueueEvents("jobs", { ...options, lastEventId: "0-0" }));
+    const events = new QueueEvents("jobs", { ...options, lastEventId: "0-0" }).on("error", ledger.note);
+    // Not awaited: during a reconnection it never settles, on Redis too. ioredis reconnects once more, `socketTimeout` after a fault.
+    t.teardown(() => void events.close().catch(ledger.note));
     events.on("completed", ({ returnvalue }: { readonly returnvalue: number }) => ledger.done.add(returnvalue));
     await worker.waitUntilReady();
     await waitFor("the worker to be listed", async () => (await queue.getWorkersCount()) === 1);
