@@ -132,7 +132,7 @@ const causality: readonly Mutant[] = [
   {
     name: "a write ignores the dots that its token saw on other nodes",
     file: "lib/core/store/store.ts",
-    find: "for (const seen of observed) this.#see(seen);",
+    find: "for (const seen of observed) if (this.#see(seen)) this.removals.onOvertaken(key);",
     replace: "",
   },
   {

@@ -213,6 +213,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: " && (extras?.instance ?? member.instance) === member.instance",
     replace: "",
   },
+  {
+    plan: "token-overtakes-push",
+    name: "a push that a version token has overtaken removes nothing",
+    file: "lib/core/store/store.ts",
+    find: "if (this.#see(seen)) this.removals.onOvertaken(key);",
+    replace: "this.#see(seen);",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

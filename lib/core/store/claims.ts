@@ -5,13 +5,13 @@
  * - A dot identifies exactly one content. The peer must not send different content for a known dot, or a dot that this node never issued
  *   under its current incarnation.
  * - A value is removed only if the entry contains a new dot, which may have replaced or deleted it. A peer that lost data to a disk fault
- *   has no such dot.
+ *   has no such dot. The push of an overtaken write (guards.ts) only needs to name the value.
  */
 import { INCARNATIONS_MAX } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { contentHash, type DigestKey } from "../data/digest.ts";
 import { compareDots, includesDot, type Dot, type Incarnation } from "../data/dot.ts";
-import { dotsOf, type Siblings } from "../data/entry.ts";
+import { dotsOf, remove, type Siblings } from "../data/entry.ts";
 import { ConcordError } from "../errors.ts";
 import { PeerFault } from "../wire/fault.ts";
 import type { EntryKey } from "../data/layout.ts";
@@ -57,7 +57,7 @@ export function checkEntry(
     throw new PeerFault("dot", "an entry contains a write that this node never made");
   }
   checkContent(store.options.digestKey, entry.key, before, merged);
-  const unexplained = removedUnexplained(entry, before, theirs, merged, store.context);
+  const unexplained = removedUnexplained(entry, before, theirs, merged, store);
   if (unexplained === 0 || (why === "asked" && store.removals.allowsWithoutProof(unexplained, store.count))) return merged;
   if (why === "asked") return before;
   store.removals.countKept(unexplained);
@@ -103,11 +103,18 @@ function checkIncarnations(entry: WireEntry, theirs: Siblings, context: Context)
 }
 
 /** Number of values that the merge would remove although the entry contains no new dot that could have removed them. */
-function removedUnexplained(entry: WireEntry, before: Siblings, theirs: Siblings, merged: Siblings, context: Context): number {
+function removedUnexplained(
+  entry: WireEntry,
+  before: Siblings,
+  theirs: Siblings,
+  merged: Siblings,
+  { context, removals }: ClaimStore,
+): number {
   if (before.length === 0) return 0;
   const left = dotsOf(merged);
   const removed = before.reduce((count, { dot }) => (includesDot(left, dot) ? count : count + 1), 0);
   if (removed === 0) return 0;
   const isNew = (dot: Dot): boolean => !context.has(dot);
-  return theirs.some((sibling) => isNew(sibling.dot)) || entry.gone.some(isNew) ? 0 : removed;
+  if (theirs.some((sibling) => isNew(sibling.dot)) || entry.gone.some(isNew)) return 0;
+  return removals.isOvertaken(entry.key) && remove(before, entry.gone).length < before.length ? 0 : removed;
 }

@@ -15,6 +15,7 @@
  * Values that were held back stay until the peer is repaired or an operator forces the removal. This protects against disk faults, not
  * against attackers: anyone with a node's key can delete data directly.
  */
+import type { EntryKey } from "../data/layout.ts";
 
 export interface RemovalLimits {
   /** The largest share of all values that may be removed in one day without proof that they were deleted. */
@@ -34,7 +35,13 @@ export interface Evidence {
 /** One day: long enough for an operator to notice, and for two outages not to add up. */
 export const REMOVALS_WINDOW_MS = 86_400_000;
 
+/** How long, and for how many keys, the push of an overtaken write is expected. Beyond that, a repair makes its removals. */
+export const OVERTAKEN_MS = 60_000;
+export const OVERTAKEN_KEYS_MAX = 1_024;
+
 export class RemovalGuard {
+  /** When each key was last overtaken, the oldest first. */
+  readonly #overtaken = new Map<EntryKey, number>();
   #limits: RemovalLimits = { dropShareMax: 1, dropsAllowed: Infinity };
   #nowMs = 0;
   #windowMs = -Infinity;
@@ -79,6 +86,20 @@ export class RemovalGuard {
     }
     this.#removed += removals;
     return true;
+  }
+
+  /**
+   * A write to this key was replaced before it arrived: a client's version token was faster than the push. That push will have no new dot,
+   * but only it names the values that the write itself has replaced.
+   */
+  onOvertaken(key: EntryKey): void {
+    this.#overtaken.delete(key);
+    this.#overtaken.set(key, this.#nowMs);
+    if (this.#overtaken.size > OVERTAKEN_KEYS_MAX) this.#overtaken.delete(this.#overtaken.keys().next().value!);
+  }
+
+  isOvertaken(key: EntryKey): boolean {
+    return this.#nowMs - (this.#overtaken.get(key) ?? -Infinity) < OVERTAKEN_MS;
   }
 
   /** Counts values that were kept without a call to `allows`. */

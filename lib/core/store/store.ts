@@ -29,7 +29,7 @@ import { dotOfKey, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { DuplicateCount } from "./duplicates.ts";
 import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
-import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
+import { dotsOf, holds, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
 import { dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
 import { History } from "../history/history.ts";
 import { invariant } from "../history/invariant.ts";
@@ -196,7 +196,7 @@ export class Store {
   put(key: EntryKey, input: LocalWrite, nowMs: number, before = this.read(key)): Change {
     const planned = this.planWrite(key, input, nowMs, before);
     const observed = this.#known(replacedBy(planned));
-    const dot = this.#issueDot(observed, nowMs);
+    const dot = this.#issueDot(key, observed, nowMs);
     const stamp = writtenAt(input.writtenMs, this.stamps.latest);
     const { contentType, value } = contentOf(planned, dot, stamp);
     const digest = contentHash(this.options.digestKey, key, contentType, value);
@@ -219,7 +219,7 @@ export class Store {
     const unseen = observed.some((dot) => !this.context.has(dot));
     const siblings = remove(before, observed);
     if (siblings.length === before.length && !unseen) return undefined;
-    const dot = this.#issueDot(observed, nowMs);
+    const dot = this.#issueDot(key, observed, nowMs);
     const record = this.#apply(key, before, siblings, [dot]);
     this.recentDeletions.add(dot, key);
     if (!isReplaced) this.touches.earlyDeletions.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
@@ -244,7 +244,9 @@ export class Store {
     const touches = touchesIn(entry.key, before, after, this);
     const farAhead = this.stamps.followSiblings(before, after, nowMs);
     for (const sibling of theirs) this.#see(sibling.dot);
-    for (const dot of entry.gone) if (this.#see(dot)) this.recentDeletions.add(dot, entry.key);
+    const unseen = entry.gone.filter((dot) => this.#see(dot));
+    for (const dot of unseen) this.recentDeletions.add(dot, entry.key);
+    if (unseen.length > 0 && before.some((sibling) => holds(after, sibling))) this.removals.onOvertaken(entry.key);
     if (sameSiblings(before, after)) return { key: entry.key, before, after: before, theirs, farAhead, arrived: undefined };
     // Most entries in a repair are new keys, whose received record can be stored without encoding it again.
     const isNew = before.length === 0 && after.length === theirs.length;
@@ -418,11 +420,11 @@ export class Store {
   }
 
   /** Issues a dot, and adds it and the dots that it replaces to the context. */
-  #issueDot(observed: readonly Dot[], nowMs: number): Dot {
+  #issueDot(key: EntryKey, observed: readonly Dot[], nowMs: number): Dot {
     const dot = this.#dots.next(this.context);
     this.stamps.next(nowMs);
     this.#see(dot);
-    for (const seen of observed) this.#see(seen);
+    for (const seen of observed) if (this.#see(seen)) this.removals.onOvertaken(key);
     return dot;
   }
 

@@ -3,7 +3,7 @@ import test from "ava";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Dot } from "../../../lib/core/data/dot.ts";
-import { REMOVALS_WINDOW_MS, RemovalGuard } from "../../../lib/core/store/guards.ts";
+import { OVERTAKEN_KEYS_MAX, OVERTAKEN_MS, REMOVALS_WINDOW_MS, RemovalGuard } from "../../../lib/core/store/guards.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { START_MS as NOW } from "../../support/deterministic.ts";
 import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
@@ -90,6 +90,45 @@ test("removals that come with a new write or delete are not limited", async (t) 
   t.is(store.count, 10);
   t.is(store.removals.refused, 0);
   t.true(...everyOf(dots, (dot) => store.context.has(dot)));
+});
+
+for (const action of ["write", "deletion"]) {
+  for (const hasCrossed of [false, true]) {
+    test(`a push that a ${action} with a token overtook removes its old value, if built ${hasCrossed ? "after" : "before"} that`, async (t) => {
+      const [a, b, c] = await Promise.all(["a", "b", "c"].map(async (name) => (await openTestStore(name)).store));
+      const old = a.put("k", json("1"), NOW);
+      for (const store of [b, c]) store.merge(old.entry, a.context, NOW);
+      const slow = a.put("k", json("2"), NOW);
+      const early = { entry: slow.entry, context: a.context.clone() };
+      const fast = action === "write" ? b.put("k", { ...json("3"), observed: [slow.dot] }, NOW) : b.remove("k", [slow.dot], NOW);
+      for (const store of [a, c]) store.merge(fast.entry, b.context, NOW);
+      const { entry, context } = hasCrossed ? { entry: a.wireEntry("k", slow.entry.gone), context: a.context } : early;
+      for (const store of [b, c]) {
+        store.merge(entry, context, NOW);
+        t.deepEqual([store.summary(), store.count, store.removals.refused], [a.summary(), action === "write" ? 1 : 0, 0]);
+      }
+    });
+  }
+}
+
+test("an overtaken write excuses no removal that is unnamed, of another key, or late", async (t) => {
+  const { store, all, dots } = await openFilled(2);
+  store.remove("k0", [{ incarnation: "faraway!", counter: 1 }], NOW);
+  store.merge({ key: "k0", record: NOTHING, gone: [] }, all, NOW);
+  store.merge({ key: "k1", record: NOTHING, gone: [dots[1]] }, all, NOW);
+  store.removals.setTime(OVERTAKEN_MS);
+  store.merge({ key: "k0", record: NOTHING, gone: [dots[0]] }, all, NOW);
+  t.deepEqual([store.count, store.removals.refused], [2, 3]);
+});
+
+test("the key that was overtaken longest ago is forgotten first", (t) => {
+  const guard = new RemovalGuard();
+  for (let i = 0; i < OVERTAKEN_KEYS_MAX; i++) guard.onOvertaken(`k${i}`);
+  for (const key of ["k0", "new"]) guard.onOvertaken(key);
+  t.deepEqual(
+    ["k0", "k1", "k2", "new"].map((key) => guard.isOvertaken(key)),
+    [true, false, true, true],
+  );
 });
 
 test("a new dot justifies a removal for only one key", async (t) => {
