@@ -95,12 +95,12 @@ test("removals that come with a new write or delete are not limited", async (t) 
 for (const action of ["write", "deletion"]) {
   for (const hasCrossed of [false, true]) {
     test(`a push that a ${action} with a token overtook removes its old value, if built ${hasCrossed ? "after" : "before"} that`, async (t) => {
-      const [a, b, c] = await Promise.all(["a", "b", "c"].map(async (name) => (await openTestStore(name)).store));
+      const [{ store: a }, { store: b }, { store: c }] = await Promise.all([openTestStore("a"), openTestStore("b"), openTestStore("c")]);
       const old = a.put("k", json("1"), NOW);
       for (const store of [b, c]) store.merge(old.entry, a.context, NOW);
       const slow = a.put("k", json("2"), NOW);
       const early = { entry: slow.entry, context: a.context.clone() };
-      const fast = action === "write" ? b.put("k", { ...json("3"), observed: [slow.dot] }, NOW) : b.remove("k", [slow.dot], NOW);
+      const fast = action === "write" ? b.put("k", { ...json("3"), observed: [slow.dot] }, NOW) : b.remove("k", [slow.dot], NOW)!;
       for (const store of [a, c]) store.merge(fast.entry, b.context, NOW);
       const { entry, context } = hasCrossed ? { entry: a.wireEntry("k", slow.entry.gone), context: a.context } : early;
       for (const store of [b, c]) {
@@ -115,9 +115,9 @@ test("an overtaken write excuses no removal that is unnamed, of another key, or 
   const { store, all, dots } = await openFilled(2);
   store.remove("k0", [{ incarnation: "faraway!", counter: 1 }], NOW);
   store.merge({ key: "k0", record: NOTHING, gone: [] }, all, NOW);
-  store.merge({ key: "k1", record: NOTHING, gone: [dots[1]] }, all, NOW);
+  store.merge({ key: "k1", record: NOTHING, gone: [dots[1]!] }, all, NOW);
   store.removals.setTime(OVERTAKEN_MS);
-  store.merge({ key: "k0", record: NOTHING, gone: [dots[0]] }, all, NOW);
+  store.merge({ key: "k0", record: NOTHING, gone: [dots[0]!] }, all, NOW);
   t.deepEqual([store.count, store.removals.refused], [2, 3]);
 });
 
