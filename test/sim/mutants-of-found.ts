@@ -220,6 +220,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "if (this.#see(seen)) this.removals.onOvertaken(key);",
     replace: "this.#see(seen);",
   },
+  {
+    plan: "new-node-at-fallback-address",
+    name: "an outstanding ping hides a new node at a member's fallback address",
+    file: "lib/cluster/membership/pinger.ts",
+    find: "known === undefined && atAddress?.isUp === true && ",
+    replace: "false && ",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

@@ -257,6 +257,8 @@ export class Pinger {
   #pingBack(ping: Ping, known: ClusterMember | undefined, mine: Summary, now: Now): Output[] {
     const atAddress = this.#membership.find(ping.address);
     if (atAddress !== undefined) atAddress.lastSeenMs = now.monotonicMs;
+    // A new node may have taken a member's fallback address. If its rounds coincide with ours, a ping is outstanding every time.
+    if (known === undefined && atAddress?.isUp === true && atAddress.ping?.to !== ping.address) atAddress.ping = undefined;
     const outputs: Output[] = [];
     for (const member of this.#membership.members()) {
       if (member === atAddress) outputs.push(...this.#pingNow(member, ping.address, mine, now));
