@@ -130,13 +130,18 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
       for (const machine of machines) checkSwept(world, machine);
       return rounds;
     }
-    if (rounds > (isRing ? RING_ROUNDS_MAX : ROUNDS_MAX)) break;
+    if (rounds > (isRing || hasSlowPages(world.plan) ? RING_ROUNDS_MAX : ROUNDS_MAX)) break;
   }
   world.fail(
     "not-equal-in-time",
     `${whyDifferent() ?? "a disk is still damaged"} ${rounds} rounds after the last fault and the last write`,
   );
   return rounds;
+}
+
+/** With pages of one byte, every entry is deferred as large. Each page then scans the rest, which takes seconds in such small, slow steps. */
+function hasSlowPages({ settings }: Plan): boolean {
+  return settings.answerBytesMax === 1 && settings.answerStepMax === 2 && settings.gatherMs >= 20;
 }
 
 /** Lets the converged cluster run on, and then makes the final checks. */

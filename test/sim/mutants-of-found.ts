@@ -227,6 +227,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "known === undefined && atAddress?.isUp === true && ",
     replace: "false && ",
   },
+  {
+    plan: "slow-pages",
+    name: "the checks allow no time for pages of one byte in slow steps",
+    file: "lib/sim/simulate.ts",
+    find: " || hasSlowPages(world.plan)",
+    replace: "",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));
