@@ -234,6 +234,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: " || hasSlowPages(world.plan)",
     replace: "",
   },
+  {
+    plan: "late-empty-ping",
+    name: "a late ping from before a peer's first write ends the wait for its data",
+    file: "lib/cluster/maintenance/filling.ts",
+    find: "} else if (store.context.isEmpty) {",
+    replace: "} else if (false) {",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

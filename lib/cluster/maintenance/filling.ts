@@ -95,6 +95,9 @@ function fullShare({ membership, placement, store }: Replica, wasFilling: boolea
       met.set(member, member.instance);
       // A partial copy may have as many values as its source, if that has deleted some since.
       if (wasFilling ? member.summary.count > 0 : hasMore(member)) ahead.add(member);
+    } else if (store.context.isEmpty) {
+      // A process that has shown data can only look empty in a ping that was overtaken.
+      return;
     }
     if (sameSummary(member.summary, placement.summary())) onCopied(member);
   };
