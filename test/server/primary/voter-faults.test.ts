@@ -106,6 +106,9 @@ for (const [loss, inflict] of Object.entries(LOSSES)) {
     const [a, b, c] = await startThree(t);
     await putAll(a, pairs("key", 500));
     await sameHash([a, b, c]);
+    // So many rows start a checkpoint, after which damage to their record loses nothing.
+    t.is(await ask(t, a, "SET key0 last"), "+OK");
+    await sameHash([a, b, c]);
     await Promise.all([a, b, c].map((node) => node.end("SIGKILL")));
     await inflict(b);
     await Promise.all([b.start(), c.start()]);
