@@ -148,8 +148,9 @@ function hasSlowPages({ settings }: Plan): boolean {
 async function idle(world: World, machines: readonly Machine[], checkPrimary: (() => void) | undefined): Promise<void> {
   const { plan, events } = world;
   const checkMembers = (): void => checkAllKnown(world, machines);
-  // A last primary that has both moved and lost its folder is awaited for the whole time.
-  const isAwaiting = machines.some(({ running }) => running?.node.primary?.status().waitsFor !== undefined);
+  // A last primary that has both moved and lost its folder is awaited for the whole time. So is such a member before a history begins.
+  const views = machines.map(({ running }) => running?.node.primary?.status());
+  const isAwaiting = views.some((view) => view?.waitsFor !== undefined || view?.voters?.hasOneHistory === false);
   const waitMs = isAwaiting ? LAST_PRIMARY_FAILOVERS * plan.primary!.failoverMs : 0;
   const phases = [
     { forMs: ROUNDS_TO_KNOW_ALL * ROUND_MS - NEXT_SWEEP_MS, check: checkMembers },

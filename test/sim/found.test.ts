@@ -66,3 +66,7 @@ longTest("a voter may stop between discarding a write and fetching the value tha
 longTest("no rotation is expected of a ring's node that has lost its table", async (t) => {
   t.is((await simulate(generatePlan(1_798_758_991_065, { ring: "zones" }))).failure, undefined);
 });
+
+longTest("the final check outlasts an upgrade's wait for a member that never returns", async (t) => {
+  t.is((await simulate(generatePlan(1_798_776_998_174, { primary: "voters" }))).failure, undefined);
+});
