@@ -70,3 +70,7 @@ longTest("no rotation is expected of a ring's node that has lost its table", asy
 longTest("the final check outlasts an upgrade's wait for a member that never returns", async (t) => {
   t.is((await simulate(generatePlan(1_798_776_998_174, { primary: "voters" }))).failure, undefined);
 });
+
+longTest("a voter rejoins after damage to both its history's id and its context", async (t) => {
+  t.is((await simulate(generatePlan(1_798_776_998_027, { primary: "voters" }))).failure, undefined);
+});

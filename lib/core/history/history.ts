@@ -99,9 +99,6 @@ export class History {
     this.#changedWriters = store.context.trackChanges();
     this.#standing = this.#load();
     if (!this.isTorn) this.#saved = "none";
-    const { point } = this;
-    // The id is in two rows, so that it outlasts the damage of one.
-    if (point !== undefined) store.lineage.recover(point.history);
     const doubt = valueAt(overlay, DOUBT);
     // The scrub removes a damaged row.
     if (doubt === "damaged") this.#standing = { is: "without-point" };
@@ -320,6 +317,8 @@ export class History {
     if (!(row instanceof Uint8Array)) return { is: "without-point" };
     const reader = new ByteReader(row);
     const point = readPoint(reader);
+    // The id is in two rows, so that it outlasts the damage of one, also if further damage has voided the point.
+    this.#store.lineage.recover(point.history);
     const isTorn = reader.left > 0;
     if ((isTorn ? reader.fixedChars(DIGEST_BYTES) : point.digest) !== this.#digest) return { is: "without-point" };
     const isRight = (context: Context): boolean => point.digest.endsWith(hashOfContext(this.#store.options.digestKey, context));
