@@ -241,6 +241,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "} else if (store.context.isEmpty) {",
     replace: "} else if (false) {",
   },
+  {
+    plan: "touch-without-ttl",
+    name: "the checks expect a deadline from a touch that gives none",
+    file: "lib/sim/checks/merging.ts",
+    find: "if (!hasTtls) return;",
+    replace: "",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

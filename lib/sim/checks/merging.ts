@@ -168,6 +168,8 @@ function pastOf(ledger: Ledger, record: WriteRecord): Set<WriteRecord> {
 function checkLimited(world: WorldView): void {
   // Only the writers of concurrent values align their deadlines.
   if (world.plan.faults.some(({ kind }) => kind === "left" || kind === "forgotten")) return;
+  const hasTtls = world.plan.operations.some(({ parts }) => parts.some(({ ttlMs }) => ttlMs > 0));
+  if (!hasTtls) return;
   const writes = world.ledger.records.filter(({ key, state }) => key === LIMITED_COUNTER && state === "durable");
   if (writes.every(({ sibling }) => sibling?.touched === undefined)) return;
   const lasting = writes.find(({ fate, sibling }) => fate === "live" && sibling?.expiresAtMs === 0);
