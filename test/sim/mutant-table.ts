@@ -177,9 +177,9 @@ const digests: readonly Mutant[] = [
   {
     name: "an entry that arrives twice is counted twice",
     file: "lib/core/store/store.ts",
-    find: "if (sameSiblings(before, after)) return {",
-    replace: `if (sameSiblings(before, after)) for (const sibling of after) this.tally.root.add(sibling.digest);
-    if (sameSiblings(before, after)) return {`,
+    find: "if (isSame && touches === undefined)",
+    replace: `if (isSame) for (const sibling of after) this.tally.root.add(sibling.digest);
+    if (isSame && touches === undefined)`,
   },
 ];
 

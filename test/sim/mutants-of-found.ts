@@ -248,6 +248,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "if (!hasTtls) return;",
     replace: "",
   },
+  {
+    plan: "touch-outlasts-leaving-deleter",
+    name: "only the deleting node removes a concurrent touch",
+    file: "lib/core/store/touches.ts",
+    find: "return outlived.length === 0 ? undefined : { copies: outlived, outlived };",
+    replace: "return undefined;",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

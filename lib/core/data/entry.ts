@@ -87,7 +87,7 @@ export function dotsOf(siblings: Siblings): Dot[] {
   return siblings.map((sibling) => sibling.dot);
 }
 
-export function isExpired(sibling: Sibling, nowMs: number): boolean {
+export function isExpired(sibling: Pick<Sibling, "expiresAtMs">, nowMs: number): boolean {
   return sibling.expiresAtMs !== 0 && sibling.expiresAtMs <= nowMs;
 }
 

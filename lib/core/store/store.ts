@@ -13,7 +13,7 @@ import { rebuildAfterFix } from "../collections/rebuild.ts";
 import { arrivalOf, type Arrival, type ArrivalParts } from "./arrival.ts";
 import { shareOf, type StoreBudget } from "./budget.ts";
 import { NO_RECORD, siblingsIn } from "../data/codec.ts";
-import { withOriginals, TouchState, resolveTouches, touchesIn } from "./touches.ts";
+import { withOriginals, TouchState, resolveTouches, touchesDeletedBy, touchesIn } from "./touches.ts";
 import type { ScrubFix, Change, DotListener, LocalWrite, MergeOutcome, SiblingListener } from "./change.ts";
 import type { Context } from "../data/context.ts";
 import { checkEntry } from "./claims.ts";
@@ -241,17 +241,19 @@ export class Store {
     const entry = withOriginals(incoming, theirs);
     const merged = remove(merge(before, this.context, theirs, theirContext), entry.gone);
     const after = checkEntry(entry, before, theirs, merged, this, why);
-    const touches = touchesIn(entry.key, before, after, this);
+    const touches = theirs.length === 0 ? touchesDeletedBy(entry, before, after, this, nowMs) : touchesIn(entry.key, before, after, this);
     const farAhead = this.stamps.followSiblings(before, after, nowMs);
     for (const sibling of theirs) this.#see(sibling.dot);
     const unseen = entry.gone.filter((dot) => this.#see(dot));
     for (const dot of unseen) this.recentDeletions.add(dot, entry.key);
     if (unseen.length > 0 && before.some((sibling) => holds(after, sibling))) this.removals.onOvertaken(entry.key);
-    if (sameSiblings(before, after)) return { key: entry.key, before, after: before, theirs, farAhead, arrived: undefined };
+    const isSame = sameSiblings(before, after);
+    const outcome = { key: entry.key, before, after: isSame ? before : after, theirs, farAhead, arrived: undefined };
+    if (isSame && touches === undefined) return outcome;
     // Most entries in a repair are new keys, whose received record can be stored without encoding it again.
     const isNew = before.length === 0 && after.length === theirs.length;
-    this.#apply(entry.key, before, after, isNew ? entry.gone : [...dotsOf(theirs), ...entry.gone], isNew ? entry.record : undefined);
-    const outcome = { key: entry.key, before, after, theirs, farAhead, arrived: undefined };
+    if (!isSame)
+      this.#apply(entry.key, before, after, isNew ? entry.gone : [...dotsOf(theirs), ...entry.gone], isNew ? entry.record : undefined);
     // One history has no concurrent writes to resolve, and a follower must not write.
     return this.history?.isMerging === false ? outcome : resolveTouches(outcome, touches, this, nowMs);
   }

@@ -59,7 +59,7 @@ export interface TouchedStore {
   remove(key: EntryKey, observed: readonly Dot[], nowMs: number, isReplaced: boolean): Change | undefined;
 }
 
-/** Newly received copies. `outlived` are those whose original was deleted or replaced. */
+/** The copies that a merge must resolve. `outlived` are those whose original was deleted or replaced. */
 export interface ArrivedTouches {
   readonly copies: Siblings;
   readonly outlived: Siblings;
@@ -75,6 +75,35 @@ export function touchesIn(key: EntryKey, before: Siblings, after: Siblings, here
   const orphans = copies.filter(isOrphan);
   const expired = orphans.filter((copy) => mayHaveExpired(key, copy, here));
   return { copies, outlived: orphans.filter((copy) => !expired.includes(copy) || wasReplaced(key, copy, expired, before, here)) };
+}
+
+/** The cluster time agrees to about a second, so a value may have expired at a peer shortly before it does here. */
+const SKEW_MS = 2_000;
+
+/**
+ * Finds the local copies of values that a peer has deleted. The peer removes them too when they arrive, but it may leave or die first.
+ * Call this before the entry's dots are added to the context.
+ */
+export function touchesDeletedBy(
+  { key, gone }: WireEntry,
+  before: Siblings,
+  after: Siblings,
+  here: TouchedStore,
+  nowMs: number,
+): ArrivedTouches | undefined {
+  if (after.every(({ touched }) => touched === undefined)) return undefined;
+  // One dot is the deletion's own. An expiry looks the same, so all others must be values that are known to have had time left.
+  const named = gone.filter((dot) => here.context.has(dot));
+  if (named.length === 0 || named.length !== gone.length - 1) return undefined;
+  const known = [
+    ...before,
+    ...here.recentRemovals.of(key).flatMap(({ dot, written }) => (written === undefined ? [] : { ...written, dot })),
+  ];
+  const deleted = known.filter((value) => includesDot(named, value.dot) && !isExpired(value, nowMs + SKEW_MS));
+  if (!named.every((dot) => deleted.some((value) => sameDot(value.dot, dot)))) return undefined;
+  const originals = deleted.map(originalOf);
+  const outlived = after.filter((copy) => includesDot(originals, originalOf(copy)));
+  return outlived.length === 0 ? undefined : { copies: outlived, outlived };
 }
 
 function mayHaveExpired(key: EntryKey, copy: Sibling, here: TouchedStore): boolean {
@@ -276,7 +305,7 @@ function decode(value: Uint8Array): Stamp {
 }
 
 /** The dot of the write that created this value, before any touches. */
-function originalOf({ dot, touched }: Sibling): Dot {
+function originalOf({ dot, touched }: Pick<Sibling, "dot"> & Pick<Written, "touched">): Dot {
   return touched?.original ?? dot;
 }
 

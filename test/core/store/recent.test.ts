@@ -134,8 +134,14 @@ test("removals: packed removals behave like decoded ones, for any key and value 
           { ...a1, counter: 2 * i + 1 },
           { incarnation: "bbbbbbb\xff", counter: 2 ** 31 + i },
         ];
-        const written = { writer: "n", stamp: { ms: i, tick: 200 }, contentType: "text/plain", value: Buffer.alloc(length, i) };
-        const record = encodeSiblings([{ ...written, dot, expiresAtMs: 0, digest: "d".repeat(16) }]);
+        const written = {
+          writer: "n",
+          stamp: { ms: i, tick: 200 },
+          expiresAtMs: 0,
+          contentType: "text/plain",
+          value: Buffer.alloc(length, i),
+        };
+        const record = encodeSiblings([{ ...written, dot, digest: "d".repeat(16) }]);
         if (choice === 0) packed.add(dot, key, [by], written);
         else packed.addStored({ dot, record, digestAt: digestAfter(record, lastingTypeAt(record)) }, key, by);
         plain.add(dot, key, [by], written);

@@ -187,3 +187,56 @@ test("a touch does not resurrect a deleted sibling, even after a restart", async
   nodes.converge();
   t.deepEqual([nodes.shown(0)?.value, nodes.shown(1)?.value], ["stays", "stays"]);
 });
+
+/** Node 1 extends a value, while node 0 sets the given TTLs and pushes each. Node 0 receives nothing. */
+async function touchedApart(firstTtlMs: number, ttlsMs: readonly number[], extensions: number): Promise<Placement> {
+  const nodes = await Placement.create(3, "latest");
+  nodes.put(0, "session", { expiresAtMs: firstTtlMs === 0 ? 0 : nodes.nowMs + firstTtlMs });
+  nodes.converge();
+  for (let i = 0; i < extensions; i++) nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 + i } });
+  nodes.push(1, 2);
+  for (const ttlMs of ttlsMs) {
+    nodes.apply(0, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
+    for (const to of [1, 2]) nodes.push(0, to);
+  }
+  return nodes;
+}
+
+const anyTtl = fc.integer({ min: 2_001, max: 30_000 });
+const anyApart = fc.record({
+  ttlsMs: fc.array(anyTtl, { maxLength: 3 }),
+  extensions: fc.integer({ min: 1, max: 3 }),
+  to: fc.constantFrom(1, 2),
+});
+
+test("a pushed deletion removes a concurrent touch, even if the deleting node never receives that", async (t) => {
+  await holdsAsync(
+    t,
+    fc.asyncProperty(fc.oneof(fc.constant(0), anyTtl), anyApart, async (firstTtlMs, { ttlsMs, extensions, to }) => {
+      const nodes = await touchedApart(firstTtlMs, ttlsMs, extensions);
+      nodes.apply(0, { write: undefined });
+      nodes.push(0, to);
+      assert.equal(nodes.shown(to), undefined);
+      nodes.converge();
+      for (const store of nodes.stores) assert.deepEqual(store.read(KEY), []);
+    }),
+  );
+});
+
+test("a pushed expiry leaves a concurrent touch alone, even if the sender's clock is two seconds ahead", async (t) => {
+  await holdsAsync(
+    t,
+    fc.asyncProperty(anyTtl, anyApart, fc.boolean(), async (firstTtlMs, { ttlsMs, extensions, to }, isShortenedUnseen) => {
+      const nodes = await touchedApart(firstTtlMs, ttlsMs, extensions);
+      if (isShortenedUnseen) nodes.apply(0, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 1 } });
+      nodes.nowMs = nodes.shown(0)!.expiresAtMs;
+      nodes.sweep(0);
+      assert.deepEqual(nodes.stores[0]!.read(KEY), []);
+      nodes.nowMs -= 2_000;
+      nodes.push(0, to);
+      nodes.nowMs += 2_000;
+      nodes.converge();
+      for (const at of [0, 1, 2]) assert.equal(nodes.shown(at)?.value, "session");
+    }),
+  );
+});
