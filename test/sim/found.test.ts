@@ -74,3 +74,7 @@ longTest("the final check outlasts an upgrade's wait for a member that never ret
 longTest("a voter rejoins after damage to both its history's id and its context", async (t) => {
   t.is((await simulate(generatePlan(1_798_776_998_027, { primary: "voters" }))).failure, undefined);
 });
+
+longTest("a plan with single failures lets a large write cross a slow link in time", async (t) => {
+  t.is((await simulate(generatePlan(1_798_784_858_157, { primary: "voters" }))).failure, undefined);
+});
