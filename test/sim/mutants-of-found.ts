@@ -255,6 +255,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "return outlived.length === 0 ? undefined : { copies: outlived, outlived };",
     replace: "return undefined;",
   },
+  {
+    plan: "founder-crashes-after-offer",
+    name: "a founder gives its cluster id to a member that it has not saved",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: "(wasAlone ||",
+    replace: "((wasAlone && !this.#identity.saved.isAlone) ||",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

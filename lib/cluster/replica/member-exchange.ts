@@ -458,9 +458,9 @@ export class MemberExchange implements GossipView {
     if (id !== "") this.#recordReport(id, cluster, members, now);
     const discovered = this.#unmet(list, version);
     const outputs = this.#removeGone(now);
-    // Save an id at once when it is replaced or first shared. After a crash the node would return with an id that no other node knows.
-    const isShared = wasAlone && !this.#identity.saved.isAlone;
-    if (formerId !== undefined && (isShared || !this.cluster.ids.includes(formerId))) outputs.push(...this.#announceIfChanged());
+    // Save an id at once when it is replaced or first shared, and the first members, who may adopt it from the reply. After a crash the
+    // node would otherwise return as a stranger to them.
+    if (formerId !== undefined && (wasAlone || !this.cluster.ids.includes(formerId))) outputs.push(...this.#announceIfChanged());
     return { isForeign: undefined, discovered, outputs };
   }
 
