@@ -35,7 +35,7 @@ test("a backup through one node restores the whole cluster, into one folder or i
   const whole = await startTestNode(t, { folder });
   t.is(await hashAt(whole), hash);
   t.like(await ringReport(whole), { keys: 59, copies: 1 });
-  t.notRegex(whole.lines.join("\n"), /rebuilt|damage/);
+  t.notRegex(whole.lines.join("\n"), /rebuilt|(?<!no )damage/);
 
   const folders = [await temporaryFolder(t), await temporaryFolder(t)];
   for (const [at, one] of folders.entries()) await restoreBackup({ file, folder: one, stopping, share: { number: at + 1, of: 2 } });
@@ -56,7 +56,7 @@ test("a backup under writes has consistent partitions", async (t) => {
   const folder = await temporaryFolder(t);
   await restoreBackup({ file, folder, stopping });
   const restored = await startTestNode(t, { folder });
-  t.notRegex(restored.lines.join("\n"), /rebuilt|damage/);
+  t.notRegex(restored.lines.join("\n"), /rebuilt|(?<!no )damage/);
   t.is(restored.kv.count({ prefix: "key" }).count, keys.length);
 });
 
