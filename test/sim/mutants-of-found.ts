@@ -262,6 +262,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "(wasAlone ||",
     replace: "((wasAlone && !this.#identity.saved.isAlone) ||",
   },
+  {
+    plan: "emptied-node-writes-first",
+    name: "the checks expect a wait for a peer that gets ahead later",
+    file: "lib/sim/checks/readiness.ts",
+    find: " && wasBehind.get(peer.instance) !== true",
+    replace: "",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

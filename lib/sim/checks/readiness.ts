@@ -27,14 +27,20 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
   const earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
   let hasWaited = false;
   let isChecked = false;
+  /** For each process: whether it had values when it was first seen, but no more than this node. What it gains later is ordinary lag. */
+  const wasBehind = new Map<string, boolean>();
+  const isAhead = (peer: ClusterMember): boolean =>
+    mark.isSet ? hasMore(peer, 0) : hasMore(peer, replica.store.count) && wasBehind.get(peer.instance) !== true;
   const probe = (): void => {
     if (isChecked || world.lastLossMs > startMs) return;
+    for (const peer of ring === undefined ? replica.membership.members() : [])
+      if (hasMore(peer, 0) && !wasBehind.has(peer.instance)) wasBehind.set(peer.instance, !hasMore(peer, replica.store.count));
     if (claimsNothing()) {
       hasWaited = true;
       return;
     }
     const share = earlier.filter(
-      (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(world, replica, record, mark.isSet),
+      (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(world, replica, record, isAhead),
     );
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
     isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
@@ -68,10 +74,10 @@ function isFilled({ disks, plan: { ring } }: World, name: string, { key }: Write
 }
 
 /** Whether the value belongs to the node's share, and the node sees a copy that it must wait for. */
-function isOwed({ disks }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
+function isOwed({ disks }: World, replica: Replica, { key, dot }: WriteRecord, isAhead: (peer: ClusterMember) => boolean): boolean {
   const ring = ringOf(replica);
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
-  if (ring === undefined) return sources.some((peer) => hasMore(peer, wasFilling ? 0 : replica.store.count));
+  if (ring === undefined) return sources.some(isAhead);
   // A wiped first node may found a second ring (founding.ts), whose members cannot know the values of the first.
   const isOffered = sources.some(({ address }) => disks.get(machineAt(address))?.knows(dot));
   return isOffered && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
