@@ -71,7 +71,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   const machines = new Map(plan.nodes.map((node) => [node.name, new Machine(world, network, node)]));
   const clients = new Clients(world, machines);
   const faults = new Faults(world, network, machines);
-  world.onForeignPeer = (detail) => faults.onForeignPeer(detail);
+  world.onForeignPeer = (detail, pair) => faults.onForeignPeer(detail, pair);
   if (plan.nodes.some(({ peers }) => peers.length < plan.nodes.length - 1)) world.coverage.count("different-peers");
   if (plan.nodes.some(({ startMs }) => startMs > 0)) world.coverage.count("late-start");
   if (plan.nodes.some(({ peers }) => peers.some((peer) => peer !== machineAt(peer)))) world.coverage.count("spelled-peers");

@@ -78,3 +78,10 @@ longTest("a voter rejoins after damage to both its history's id and its context"
 longTest("a plan with single failures lets a large write cross a slow link in time", async (t) => {
   t.is((await simulate(generatePlan(1_798_784_858_157, { primary: "voters" }))).failure, undefined);
 });
+
+longTest("a refusal between two merging groups ends without the operator", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(1_798_787_072_700, { primary: true }), { transcript: true });
+  t.is(failure, undefined);
+  t.true(...someOf(transcript, (line) => line.includes("peer-foreign")));
+  t.false(...someOf(transcript, (line) => line.includes("the operator restarts")));
+});

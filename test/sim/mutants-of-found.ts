@@ -48,7 +48,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "separate-groups",
     name: "the checks expect two groups that never met to form one cluster",
     file: "lib/sim/world/faults.ts",
-    find: "!haveFormedSeparately(world, [...this.#machines.values()])",
+    find: "!haveFormedSeparately(world, machines)",
     replace: "true",
   },
   {

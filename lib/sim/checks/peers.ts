@@ -64,16 +64,24 @@ export function checkPeers(world: World, machines: readonly Machine[]): void {
 export function haveFormedSeparately({ plan, clusterIds }: World, machines: readonly Machine[]): boolean {
   // No excuse if a node generated a cluster id before it had met all its configured peers.
   if ([...clusterIds.values()].includes(false)) return false;
-  const idsOf = ({ running, remembered }: Machine) => running?.node.replica.members.cluster.ids ?? remembered?.cluster.ids ?? [];
   const lists = (a: Machine, b: Machine) => plan.nodes.some(({ name, peers }) => name === a.name && peers.map(machineAt).includes(b.name));
-  const hasMet = (a: Machine, b: Machine) => a.met.has(`${a.id}${b.id}`);
   // A node that restarted without its data and is still alone is recognised by its address.
-  const isBack = (a: Machine) => a.met.size > 0 && a.remembered?.cluster.isAlone === true;
+  const isBack = (a: Machine) => a.met.size > 0 && (a.running?.node.replica.members ?? a).remembered?.cluster.isAlone === true;
   const areStrangers = (a: Machine, b: Machine) => !hasMet(a, b) && !(lists(a, b) && lists(b, a)) && !isBack(a);
   // Forgetting a member before the cluster has an id undoes both the meeting and the flag.
   const hasForgotten = (a: Machine, b: Machine) => a.remembered?.members.some(({ id, belongs }) => id === b.id && belongs === "forgotten");
   const areApart = (a: Machine, b: Machine) => areStrangers(a, b) || hasForgotten(a, b) === true || hasForgotten(b, a) === true;
   const formed = machines.filter((machine) => idsOf(machine).length > 0);
-  const verdicts = formed.flatMap((a) => formed.filter((b) => !idsOf(a).some((id) => idsOf(b).includes(id))).map((b) => areApart(a, b)));
+  const verdicts = formed.flatMap((a) => formed.filter((b) => !shareId(a, b)).map((b) => areApart(a, b)));
   return verdicts.length > 0 && verdicts.every(Boolean);
 }
+
+/** Whether two strangers have different ids only until the next ping between one of them and a member that has the other's id. */
+export function areMerging(a: Machine, b: Machine, machines: readonly Machine[]): boolean {
+  const hasBridge = (from: Machine, to: Machine) => machines.some((via) => shareId(via, to) && hasMet(from, via) && hasMet(via, from));
+  return !hasMet(a, b) && !hasMet(b, a) && (hasBridge(a, b) || hasBridge(b, a));
+}
+
+const idsOf = ({ running, remembered }: Machine) => running?.node.replica.members.cluster.ids ?? remembered?.cluster.ids ?? [];
+const shareId = (a: Machine, b: Machine) => idsOf(a).some((id) => idsOf(b).includes(id));
+const hasMet = (a: Machine, b: Machine) => a.met.has(`${a.id}${b.id}`);

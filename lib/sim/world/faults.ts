@@ -2,12 +2,13 @@
 import { ringOf } from "../../cluster/ring/ring.ts";
 import { Context } from "../../core/data/context.ts";
 import { allPartitions } from "../../core/partitions/slots.ts";
-import { haveFormedSeparately } from "../checks/peers.ts";
+import { areMerging, haveFormedSeparately } from "../checks/peers.ts";
 import { checkZoneOutage } from "../ring/convergence.ts";
 import type { Machine } from "./machine.ts";
 import type { Network } from "./network.ts";
 import { formatFault, type PlannedFailure, type PlannedFault } from "../plan.ts";
 import type { World } from "./world.ts";
+import { machineAt } from "./address-aliases.ts";
 
 /** A restart within this time is too fast for the peers' failure detectors to notice. */
 const FAST_MS = 1_000;
@@ -172,12 +173,19 @@ export class Faults {
 
   /**
    * Two groups that formed without meeting are right to refuse each other. The operator then follows the manual and restarts all nodes
-   * with one name, after which every guarantee must hold in this same run. Any other refusal fails the run.
+   * with one name, after which every guarantee must hold in this same run. Groups that are merging must end a refusal themselves.
+   * Any other refusal fails the run.
    */
-  onForeignPeer(detail: string): void {
+  onForeignPeer(detail: string, pair: readonly string[]): void {
     const world = this.#world;
     if (this.#isSplit) return;
-    if (world.clusterName !== "" || !haveFormedSeparately(world, [...this.#machines.values()])) return world.fail("peer-foreign", detail);
+    if (world.clusterName !== "") return world.fail("peer-foreign", detail);
+    const machines = [...this.#machines.values()];
+    if (!haveFormedSeparately(world, machines)) {
+      const [a, b] = pair.map((address) => this.#machines.get(machineAt(address)));
+      if (a === undefined || b === undefined || !areMerging(a, b, machines)) world.fail("peer-foreign", detail);
+      return;
+    }
     this.#isSplit = true;
     world.events.at(Math.max(world.events.nowMs, world.plan.endMs) + 1, () => {
       world.log(() => "the operator restarts all nodes with one cluster name");

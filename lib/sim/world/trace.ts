@@ -37,7 +37,7 @@ export function traceEvent(world: World, machine: Reporter, view: Observer, even
     case "scrub-failed":
       return world.fail("digest-wrong", `${name} says: ${event.problem}`);
     case "peer-foreign":
-      return world.onForeignPeer(`${name} treats ${event.peer} as a member of another cluster: ${event.why}`);
+      return world.onForeignPeer(`${name} treats ${event.peer} as a member of another cluster: ${event.why}`, [name, event.peer]);
     case "refused":
       if (event.reason === "no-room" && mayLackRoom(world.plan)) return;
       return world.fail("peer-refused", `${name} rejected a message from ${event.peer}: ${event.why}`);

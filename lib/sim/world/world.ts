@@ -50,7 +50,7 @@ export class World {
   /** The `--cluster` of every node that starts from now on. */
   clusterName: string;
   /** Called when a node refuses a peer as a member of another cluster. */
-  onForeignPeer = (detail: string): void => this.fail("peer-foreign", detail);
+  onForeignPeer: (detail: string, pair: readonly string[]) => void = (detail) => this.fail("peer-foreign", detail);
   /** Called when the state of a copy has changed on the disk of this node. */
   onMoved: ((node: string) => void) | undefined;
   onStarted: ((replica: Replica) => void) | undefined;
