@@ -269,6 +269,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: " && wasBehind.get(peer.instance) !== true",
     replace: "",
   },
+  {
+    plan: "damage-under-a-write",
+    name: "the checks count a value as lost that was hit while it was replaced",
+    file: "lib/sim/world/damage.ts",
+    find: "if (hasValue) this.replaced(",
+    replace: "if (false) this.replaced(",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

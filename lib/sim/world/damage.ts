@@ -51,8 +51,11 @@ export class Damage {
   }
 
   /** Returns true if the write removes or overwrites a damaged entry. */
-  onWrite(key: StorageKey): boolean {
-    return this.#records.delete(key) && isEntry(key);
+  onWrite(key: StorageKey, hasValue: boolean): boolean {
+    if (!this.#records.delete(key) || !isEntry(key)) return false;
+    // The batch may have been on its way when the old value was hit.
+    if (hasValue) this.replaced(key.slice(prefixBytesOf(key) + ENTRY.length));
+    return true;
   }
 
   /**

@@ -333,7 +333,7 @@ export class Disk {
     this.#beforeLastBatch = Array.from(batch, ({ key }) => ({ key, value: this.#rows.get(key) }));
     const writers = new Set<StorageKey>();
     for (const { key, value } of batch) {
-      if (this.damage.onWrite(key)) givenUp = true;
+      if (this.damage.onWrite(key, value !== undefined)) givenUp = true;
       if (value === undefined) {
         if (this.#rows.delete(key)) this.#keys.splice(firstAtOrAfter(this.#keys, key), 1);
       } else {
