@@ -85,3 +85,7 @@ longTest("a refusal between two merging groups ends without the operator", async
   t.true(...someOf(transcript, (line) => line.includes("peer-foreign")));
   t.false(...someOf(transcript, (line) => line.includes("the operator restarts")));
 });
+
+longTest("simulated damage leaves a voter one row that names its history", async (t) => {
+  t.is((await simulate(generatePlan(1_798_787_435_035, { primary: "voters" }))).failure, undefined);
+});

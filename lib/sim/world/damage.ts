@@ -6,7 +6,7 @@ import { decodeSiblings } from "../../core/data/codec.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import type { Dot } from "../../core/data/dot.ts";
-import { ENTRY, type EntryKey } from "../../core/data/layout.ts";
+import { ENTRY, HISTORY, POINT, type EntryKey } from "../../core/data/layout.ts";
 import { prefixBytesOf } from "../../core/partitions/partition-rows.ts";
 import type { StorageKey } from "../../core/ports.ts";
 
@@ -33,6 +33,8 @@ export class Damage {
   }
 
   hit(key: StorageKey, value: Uint8Array): void {
+    // Only these two rows name a voter's history. Without both, it rightly keeps its own writes and waits for the operator.
+    if ((key === HISTORY && this.#records.has(POINT)) || (key === POINT && this.#records.has(HISTORY))) return;
     this.happened = true;
     if (isEntry(key) && !this.#records.has(key)) {
       this.#lost.set(key.slice(prefixBytesOf(key) + ENTRY.length), { dots: dotsOf(decodeSiblings(value)), isGivenUp: false });
