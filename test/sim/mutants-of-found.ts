@@ -276,6 +276,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "if (hasValue) this.replaced(",
     replace: "if (false) this.replaced(",
   },
+  {
+    plan: "touch-removes-ttl",
+    name: "the checks take the removal of a TTL for a replacement",
+    file: "lib/sim/checks/touches.ts",
+    find: "if (write !== writeOf(sibling, dot)) ",
+    replace: "",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

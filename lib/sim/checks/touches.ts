@@ -14,7 +14,9 @@ export function checkTouches(world: World, holderOf: (key: EntryKey) => Machine)
   for (const { isClients, state, observed, dot, sibling } of ledger.records) {
     // Skip replacements with a TTL, which may have expired without a trace.
     if (!isClients || state !== "durable" || (sibling !== undefined && sibling.expiresAtMs !== 0)) continue;
-    for (const seen of observed) ended.set(writeOf(ledger.find(seen)?.sibling, seen), dot);
+    // A touch within another command counts as a client's write, but does not end the value that it copies.
+    for (const write of observed.map((seen) => writeOf(ledger.find(seen)?.sibling, seen)))
+      if (write !== writeOf(sibling, dot)) ended.set(write, dot);
   }
   const keys = new Set<EntryKey>(ledger.records.map(({ key }) => key));
   for (const key of keys) {
