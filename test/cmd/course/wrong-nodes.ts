@@ -58,7 +58,7 @@ const PUSHES: readonly WrongNode[] = [
     [EACH_PEER, "(async () => { for (const peer of peers) await call(peer, method, path, json); })().catch(() => {});"]],
   ["it learns the peers' own ports", "dead-peer", /only by the addresses in --peers/,
     add("const direct = new Set();"),
-    ["call(peer, method, path, json).catch(", "call(peer, method, path, json).then(({ port }) => direct.add(port), () => Promise.all([...direct].map((port) => call(`http://127.0.0.1:${port}`, method, path, json)))).catch("],
+    ["call(peer, method, path, json).catch(", "call(peer, method, path, json).then(({ port }) => direct.add(port), () => new Promise((resolve) => setTimeout(resolve, 80)).then(() => Promise.all([...direct].map((port) => call(`http://127.0.0.1:${port}`, method, path, json))))).catch("],
     ['{ message: "Key-value', '{ port: flags.port, message: "Key-value']],
   ["the client waits for the peers", "silent-peer", /Do not let the client wait/, [PUSH, waitingFor('"POST", "/replicate", { key, value }')]],
   ["the peers get their pushes in turn", "silent-peer", /neither for another peer/,

@@ -79,6 +79,7 @@ export const PUSH: readonly Check[] = [
         if (scene.design === "real") continue;
         const isTried = (): boolean => sent().some((message) => message.from === writer && message.to === dead && mentions(message, key));
         await scene.awaits(isTried, `a push to ${dead.name}`, "Push to every address in --peers, and to no other.");
+        await scene.pause(QUIET_MS);
         if (await scene.has(dead, key, "alive"))
           await scene.shows(dead, key, undefined, "Reach the peers only by the addresses in --peers.");
       }
