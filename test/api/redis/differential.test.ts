@@ -92,6 +92,11 @@ test("random programs with bits and HyperLogLogs get the same replies", async (t
   await holdsAsync(t, property, { numRuns: RUNS, unbiased: true });
 });
 
+/** Above 128 members Redis scans in pages, whose content is unspecified. */
+function withWholeScans(step: Step): Step {
+  return { ...step, commands: step.commands.map((words) => (/^[HSZ]SCAN$/.test(words[0]!) ? [...words, "COUNT", "1000"] : words)) };
+}
+
 test("random programs get the same replies with a new incarnation for each command, also on keys that many have written", async (t) => {
   ageWithEachBatch(t);
   const [redis, node] = await (await startBoth(t))();
@@ -102,7 +107,8 @@ test("random programs get the same replies with a new incarnation for each comma
     return reply;
   };
   const programs = fc.oneof(anyProgram, anyOrderedProgram, anyStreamProgram, anyGroupProgram);
-  const after = (past: Step[]) => fc.asyncProperty(programs, (program) => assertSame(redis, oneByOne, [...past, ...program]));
+  const after = (past: Step[]) =>
+    fc.asyncProperty(programs, (program) => assertSame(redis, oneByOne, [...past, ...program.map(withWholeScans)]));
   const writesOf = (n: number) => `INCR a; HINCRBY h f 1; HSET h f${n} 1; SADD s m${n}; RPUSH l ${n}; ZADD z ${n} m${n}; XADD x 0-${n} f 1`;
   const past = Array.from({ length: MANY_RESTARTS }, (_, n) => programOf(writesOf(n + 1))).flat();
   await holdsAsync(t, after([]), { numRuns: RUNS, unbiased: true });
