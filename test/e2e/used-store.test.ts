@@ -1,4 +1,4 @@
-/** Used stores with real processes: kills in a refill, a rebuilt source, the last release on either side, and the folder's format. */
+/** Used stores with real processes: kills in a refill, a rebuilt source, 0.8.0 on either side, and the folder's format. */
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
@@ -6,7 +6,7 @@ import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { formatOf } from "../../lib/storage/folder.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { NEWEST, releasedProgram } from "../released/releases.ts";
+import { EIGHTH, releasedProgram } from "../released/releases.ts";
 import { createProcessCluster, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -21,7 +21,7 @@ async function createPair(t: ExecutionContext, keys = KEYS) {
   const { nodes } = await createProcessCluster(t, { count: 2, timeout: 15 });
   const [source, target] = nodes as [NodeProcess, NodeProcess];
   await writeUsedStore(source.options.folder!, { keys, incarnations: 110 });
-  const program = await releasedProgram(t, NEWEST);
+  const program = await releasedProgram(t, EIGHTH);
   const released = ({ port, options }: NodeProcess) => new NodeProcess(t, port, { ...options, program });
   return { source, target, released };
 }
@@ -30,7 +30,7 @@ const receiptOf = (node: NodeProcess) =>
   waitFor("a repair", async () => (await node.status())?.repairs?.find(({ result }) => result === "joined"), { nodes: [node] });
 
 for (const isReleased of [false, true])
-  test.serial(`a refill from ${isReleased ? "the last release" : "a peer"} goes on after a kill, and can then go back`, async (t) => {
+  test.serial(`a refill from ${isReleased ? "0.8.0" : "a peer"} goes on after a kill, and can then go back`, async (t) => {
     const { source: today, target, released } = await createPair(t, 3 * KEYS);
     const source = await (isReleased ? released(today) : today).start();
     await target.start();
@@ -82,7 +82,7 @@ test.serial("a rebuilt store fills a new node, and its backup and its rescue kee
   }
 });
 
-test.serial("a rebuilt node of the last release repairs from today's with its sketch", async (t) => {
+test.serial("a rebuilt node of 0.8.0 repairs from today's with its sketch", async (t) => {
   const { source, target, released } = await createPair(t);
   await cp(source.options.folder!, target.options.folder!, { recursive: true });
   await loseContext(target.options.folder!);

@@ -8,7 +8,7 @@ import { importCommand } from "../../cmd/commands/files/import.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { scrub } from "../../cmd/commands/scrub.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
-import { MARKER_FILE } from "../../lib/storage/folder.ts";
+import { formatOf, MARKER_FILE } from "../../lib/storage/folder.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
 import { runCommand } from "../cmd/terminal.ts";
@@ -22,7 +22,7 @@ import { readCollections, writeCollections, type Replies } from "./collections.t
 import { MERGE, readData, type DataSnapshot } from "./data.ts";
 import { unintended } from "./intended-changes.ts";
 import { kindsOf, type KindReplies } from "./kinds.ts";
-import { isSinceFourth, readRecorded, releasesWith, unpacked } from "./releases.ts";
+import { FOURTH, isSinceFourth, readRecorded, releasesWith, unpacked } from "./releases.ts";
 import { losses } from "./seen.ts";
 import { compared } from "../support/explained.ts";
 
@@ -72,6 +72,22 @@ for (const release of releasesWith("burst.br")) {
     const { keys, hash } = (await start(t, folder)).kv.status();
     t.deepEqual({ keys, hash }, readRecorded(release, "burst.json"));
   });
+}
+
+for (const release of releasesWith("gaps.br")) {
+  for (const from of ["folder", "backup"]) {
+    test(`${release}: the ${from} of a store with many gaps opens with all its data, and the same gaps`, async (t) => {
+      const home = await unpacked(t, release, "gaps.br");
+      const folder = join(home, from === "folder" ? "data" : "restored");
+      if (from === "backup") t.like(await runCommand(restore, [join(home, "backup"), `--data=${folder}`]), { exitCode: 0 });
+      t.is(await formatOf(folder), 13);
+      const { status, read } = readRecorded<{ status: object; read: KindReplies }>(release, "gaps.json");
+      const { kv, url } = await start(t, folder);
+      t.like(kv.status(), status);
+      t.deepEqual(await kindsOf(FOURTH).read(url, "old"), read);
+      t.like(await runCommand(scrub, [`--node=${url}`]), { exitCode: 0 });
+    });
+  }
 }
 
 test("a node that is killed while it converts its data file loses nothing, and converts it later", async (t) => {

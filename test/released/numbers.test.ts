@@ -8,7 +8,7 @@ import { allUp, createProcessCluster, sameHash } from "../support/process-cluste
 import { NodeProcess, type ProcessOptions } from "../support/processes.ts";
 import { temporaryFolder, type Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { NEWEST, PEER_RELEASES, releasedProgram } from "./releases.ts";
+import { EIGHTH, PEER_RELEASES, releasedProgram } from "./releases.ts";
 
 for (const release of PEER_RELEASES)
   test.serial(`${release} and today: resets, increments and TTLs merge identically on both`, async (t) => {
@@ -50,12 +50,12 @@ for (const release of PEER_RELEASES)
     t.is((await today.read("kept"))!.expiresInMs, undefined);
   });
 
-test.serial("an old collection's version token still reads at the last release, and deletes all members after the upgrade", async (t) => {
+test.serial("an old collection's version token still reads at 0.8.0, and deletes all members after the upgrade", async (t) => {
   ageWithEachBatch(t);
   const today = await startTimedNode(t, { pingEveryMs: 1_000 });
   const options = { peers: [today.url], folder: await temporaryFolder(t) };
   for (let n = 0; n < MANY_RESTARTS; n++) await today.command(`SADD s m${n}`);
-  const old = await new NodeProcess(t, await freePort(), { ...options, program: await releasedProgram(t, NEWEST) }).start();
+  const old = await new NodeProcess(t, await freePort(), { ...options, program: await releasedProgram(t, EIGHTH) }).start();
   const isInSync = () => today.kv.status().peers.some(({ status, inSync }) => status === "alive" && inSync === true);
   await waitFor("the old node's copy", isInSync, { nodes: [old] });
   const token = () => today.kv.get("s")!.token;

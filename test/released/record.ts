@@ -7,7 +7,7 @@
 import { execFileSync } from "node:child_process";
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { basename, join, relative } from "node:path";
+import { basename, dirname, join, relative } from "node:path";
 import { build } from "esbuild";
 import { format } from "oxfmt";
 import { BALLAST_FILE } from "../../lib/storage/ballast.ts";
@@ -19,6 +19,7 @@ import { freePort } from "../support/ports.ts";
 import { allUp, pairs, putAll, sameHash } from "../support/process-clusters.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
 import type { Teardown } from "../support/teardown.ts";
+import { loseContext } from "../support/used-store.ts";
 import { waitFor } from "../support/wait.ts";
 import { requestAll, hasClusterId } from "./answers.ts";
 import { readCollections, writeCollections } from "./collections.ts";
@@ -27,7 +28,7 @@ import { parseHelp, type Commands } from "./flags.ts";
 import { kindsOf, type Kinds } from "./kinds.ts";
 import { kindsIn, ModeCluster, RECORDED_NODES } from "./modes.ts";
 import { pack, writeFiles, type Files } from "./pack.ts";
-import { asProgram, RELEASED } from "./releases.ts";
+import { asProgram, FOURTH, RELEASED } from "./releases.ts";
 import { common, type RecordedResponse } from "./seen.ts";
 
 type RecordedMode = keyof typeof RECORDED_NODES;
@@ -60,6 +61,7 @@ async function record(commit: string): Promise<void> {
     killed: await recordFolder(program, kinds, "killed", folder),
   });
   await recordBurst(program, folder);
+  await recordGaps(program, folder);
   const modes: Record<string, unknown> = {};
   for (const mode of Object.keys(RECORDED_NODES) as RecordedMode[])
     modes[mode] = await recordMode(program, kindsIn(commit, mode), mode, folder);
@@ -178,6 +180,26 @@ async function recordBurst(program: readonly string[], into: string): Promise<vo
   await node.end("SIGKILL");
   await packFolder(folder, join(into, "burst.br"));
   await writeJson(join(into, "burst.json"), { keys, hash });
+}
+
+/** Records the folder and a backup of a store that has rebuilt its context, which then has a gap for each replaced value. */
+async function recordGaps(program: readonly string[], into: string): Promise<void> {
+  // Later kinds would raise the format further.
+  const kinds = kindsOf(FOURTH);
+  const { node, folder } = await startOnNewFolder(program);
+  const written = pairs("gaps/", 1_000);
+  const replaced = written.filter((_, at) => at % 2 === 0);
+  for (const batch of [written, replaced]) await putAll(node, batch);
+  await kinds.write(node.url, "old");
+  await node.end("SIGTERM");
+  await loseContext(folder);
+  await node.start();
+  await node.client.delete("gaps/1");
+  const { keys, hash, exceptions } = await node.client.status();
+  await writeJson(join(into, "gaps.json"), { status: { keys, hash, exceptions }, read: await kinds.read(node.url, "old") });
+  run(program, "backup", join(dirname(folder), "backup"), `--node=${node.url}`);
+  await node.end("SIGTERM");
+  await packFolder(dirname(folder), join(into, "gaps.br"));
 }
 
 function run(program: readonly string[], ...argv: string[]): string {

@@ -32,6 +32,10 @@
  * Its other files are those of 0.6.0.
  *
  * Of 0.8.0 the program, its flags and responses are kept. Its folders have the formats of 0.7.0.
+ *
+ * Of 0.9.0 the program, its flags and responses are kept, and the only files with a new format:
+ *
+ *   gaps.br           a folder of format 13, whose context has many gaps, and its backup; gaps.json has the data read from it
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -56,10 +60,13 @@ export const SIXTH = "6f281db";
 export const SEVENTH = "ab0de46";
 
 /** 0.8.0. Its context has at most 2^20 ranges. */
-export const NEWEST = "a51ea94";
+export const EIGHTH = "a51ea94";
+
+/** 0.9.0. Its context may have any number of gaps, and its version tokens have hashes. */
+export const NEWEST = "b69144e";
 
 /** For a release without a recorded plain folder, the release that writes the same one. */
-const SAME_FOLDER_AS: Readonly<Record<string, string>> = { [FIFTH]: FOURTH, [SEVENTH]: SIXTH, [NEWEST]: SIXTH };
+const SAME_FOLDER_AS: Readonly<Record<string, string>> = { [FIFTH]: FOURTH, [SEVENTH]: SIXTH, [EIGHTH]: SIXTH, [NEWEST]: SIXTH };
 
 /** The commits of the releases whose flags and responses are recorded. */
 export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes: true })

@@ -1,5 +1,5 @@
 /** An older release runs beside today's nodes only in the modes where its protocol differs from that of the next one. */
-import { FIFTH, FOURTH, SEVENTH, SIXTH, THIRD } from "./releases.ts";
+import { EIGHTH, FIFTH, FOURTH, SEVENTH, SIXTH, THIRD } from "./releases.ts";
 import { testRolling } from "./rolling.ts";
 
 // 0.3.0 has no zones, and its pushes can split a transaction. With agreed keys, all other keys replicate as in the default mode.
@@ -14,3 +14,5 @@ testRolling(FIFTH, "zones");
 testRolling(SIXTH, "voters");
 // The voters of 0.7.0 know no doubts, and stream pages without points.
 testRolling(SEVENTH, "voters");
+// 0.8.0 sends a context whole in its repairs, moves and catch-ups.
+for (const mode of ["unpartitioned", "zones", "voters"] as const) testRolling(EIGHTH, mode);
