@@ -44,7 +44,7 @@ import { createFirstRound } from "./first-round.ts";
 import type { Forwarding } from "./forwarding/forwarding.ts";
 import { createHttpLinks } from "./links/http-links.ts";
 import { createLinks, type Links } from "./links/links.ts";
-import { fillingMarkIn, fillingPartOf } from "./maintenance/filling.ts";
+import { fillingPartOf, markStorageIn } from "./maintenance/filling.ts";
 import { createLateRecords } from "./maintenance/late-records.ts";
 import { createMaintenance } from "./maintenance/maintenance.ts";
 import { createMayStop } from "./maintenance/may-stop.ts";
@@ -351,7 +351,7 @@ function createCore(resources: Resources, options: NodeOptions) {
 }
 
 function watchCompleteness({ data, dropped, log, parts, modes }: Resources, { replica, primary }: Node, { folder, voters }: NodeOptions) {
-  const filling = createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log), modes.ring?.ringShareOf(replica));
+  const filling = createFilling(replica, folder === undefined ? undefined : markStorageIn(folder, log), modes.ring?.ringShareOf(replica));
   const isRing = data.ring !== undefined;
   const guard = voters?.length === 0 && !isRing ? guardDroppedVoters(replica.membership, dropped, log) : undefined;
   const isDiscovering = (): boolean => parts.isDiscovering;

@@ -10,7 +10,7 @@ import { link, open, readdir, rename, rm, stat, writeFile } from "node:fs/promis
 import { basename, dirname, join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { fileError } from "../core/system-errors.ts";
-import { syncFile, syncFolder } from "./fsync.ts";
+import { syncFile, syncFolder, syncFolderNow } from "./fsync.ts";
 
 /** These files hold data or secrets. */
 const FILE_MODE = 0o600;
@@ -30,6 +30,12 @@ export async function replaceFileDurably(path: string, text: string, draft = `${
   await syncFile(draft);
   await rename(draft, path);
   await syncFolder(dirname(path));
+}
+
+/** The same for a caller that cannot wait for a promise. It blocks the event loop, so use it for rare changes. */
+export function replaceFileDurablySync(path: string, text: string): void {
+  replaceFile(path, text, { flush: true });
+  syncFolderNow(dirname(path));
 }
 
 /** Creates a small file, whole or not at all. Rejects with the error of the file system, which is EEXIST if the file exists. */

@@ -1,4 +1,5 @@
 /** Flushes a file or a folder to the disk by its path. */
+import { closeSync, fsyncSync, openSync } from "node:fs";
 import { open } from "node:fs/promises";
 
 /** Reports every error. The file is opened for writing, because Windows cannot flush a read-only handle. */
@@ -13,10 +14,27 @@ export async function syncFolder(path: string): Promise<void> {
   try {
     await sync(path, "r");
   } catch (error) {
-    // A parent folder may belong to another user, and some file systems cannot flush folders.
-    const { code } = error as NodeJS.ErrnoException;
-    if (code !== "EPERM" && code !== "EACCES" && code !== "EINVAL") throw error;
+    if (!isUnsupported(error)) throw error;
   }
+}
+
+/** Like `syncFolder`, but it blocks. */
+export function syncFolderNow(path: string): void {
+  if (process.platform === "win32") return;
+  const handle = openSync(path, "r");
+  try {
+    fsyncSync(handle);
+  } catch (error) {
+    if (!isUnsupported(error)) throw error;
+  } finally {
+    closeSync(handle);
+  }
+}
+
+/** A parent folder may belong to another user, and some file systems cannot flush folders. */
+function isUnsupported(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException;
+  return code === "EPERM" || code === "EACCES" || code === "EINVAL";
 }
 
 async function sync(path: string, flags: string): Promise<void> {

@@ -29,6 +29,7 @@ function createFixture() {
       log: { write: (_: string, line: string) => void lines.push(line) },
       stopping: new AbortController().signal,
       completeness: { causesOf: (): string[] => [] },
+      hasCaughtUp: () => true,
     },
   };
 }

@@ -237,9 +237,9 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
   {
     plan: "late-empty-ping",
     name: "a late ping from before a peer's first write ends the wait for its data",
-    file: "lib/cluster/maintenance/filling.ts",
-    find: "} else if (store.context.isEmpty) {",
-    replace: "} else if (false) {",
+    file: "lib/cluster/maintenance/full-share.ts",
+    find: " || store.context.isEmpty) return;",
+    replace: ") return;",
   },
   {
     plan: "touch-without-ttl",
@@ -264,10 +264,10 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
   },
   {
     plan: "emptied-node-writes-first",
-    name: "the checks expect a wait for a peer that gets ahead later",
-    file: "lib/sim/checks/readiness.ts",
-    find: " && wasBehind.get(peer.instance) !== true",
-    replace: "",
+    name: "a new node with more values does not wait for a whole peer",
+    file: "lib/cluster/maintenance/full-share.ts",
+    find: "member.wholeness?.isWhole ?? this.#hadWaited",
+    replace: "this.#hadWaited",
   },
   {
     plan: "damage-under-a-write",
@@ -281,6 +281,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     name: "the checks take the removal of a TTL for a replacement",
     file: "lib/sim/checks/touches.ts",
     find: "if (write !== writeOf(sibling, dot)) ",
+    replace: "",
+  },
+  {
+    plan: "source-dies",
+    name: "a source that stays down for ten minutes is forgotten",
+    file: "lib/cluster/membership/membership.ts",
+    find: " && !member.isSource",
     replace: "",
   },
 ];

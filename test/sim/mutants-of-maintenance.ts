@@ -4,6 +4,7 @@ import type { Mutant } from "./mutants-of-repair.ts";
 const STOP = "lib/cluster/maintenance/stop-check.ts";
 const REPLICA = "lib/cluster/replica/replica.ts";
 const FILLING = "lib/cluster/maintenance/filling.ts";
+const SHARE = "lib/cluster/maintenance/full-share.ts";
 
 export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
   {
@@ -50,15 +51,43 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "maintenance: a repair that failed makes a node ready",
-    file: FILLING,
-    find: " || !RECEIVED_ALL.includes(event.receipt.result)",
+    file: SHARE,
+    find: " && hasReceivedAll(event.receipt)",
     replace: "",
   },
   {
     name: "maintenance: a restart ends the wait of a filling node",
     file: FILLING,
-    find: "if (!isEmpty && !isMarked) return",
-    replace: "if (!isEmpty) return",
+    find: "if (!share.isEmpty && mark === undefined) return",
+    replace: "if (!share.isEmpty) return",
+  },
+  {
+    name: "maintenance: a restart forgets the sources",
+    file: SHARE,
+    find: "this.sources = mark?.sources ?? [];",
+    replace: "this.sources = [];",
+    plan: "source-dies",
+  },
+  {
+    name: "maintenance: a partial copy vouches for a source that is down",
+    file: SHARE,
+    find: "if (!vouches) return;",
+    replace: "",
+    plan: "source-dies",
+  },
+  {
+    name: "maintenance: a node ignores the sources of its source",
+    file: SHARE,
+    find: "for (const member of compared) this.#inheritFrom(member);",
+    replace: "",
+    plan: "source-dies",
+  },
+  {
+    name: "maintenance: a source that is down is struck off",
+    file: SHARE,
+    find: "this.#memberOf(source) !== undefined",
+    replace: "this.#memberOf(source)?.isUp === true",
+    plan: "source-dies",
   },
   {
     name: "maintenance: a ring's node is ready with a part of its partitions",

@@ -33,7 +33,7 @@ const CONCURRENCY = 64;
 /** About 20 MB of typical keys. One that is forgotten is only fetched again. */
 const REMEMBERED_KEYS_MAX = 200_000;
 
-/** A peer with a smaller share of the values of the fullest one is probably being filled too. */
+/** A peer with a smaller share of the values of the fullest one may be stale, or an older node that is being filled too. */
 const SOURCE_SHARE_MIN = 0.9;
 
 export class KeyFetcher implements FirstCopy {
@@ -120,7 +120,8 @@ export class KeyFetcher implements FirstCopy {
   #sources(): ClusterMember[] {
     const countOf = (member: ClusterMember): number => this.#counts.get(member) ?? 0;
     const ahead = this.#deps.filling.sources().sort((a, b) => countOf(b) - countOf(a));
-    return ahead.filter((member) => member.isUp && countOf(member) >= SOURCE_SHARE_MIN * countOf(ahead[0]!));
+    const isFilled = ({ wholeness }: ClusterMember): boolean => (wholeness?.sources.length ?? 0) === 0;
+    return ahead.filter((member) => member.isUp && isFilled(member) && countOf(member) >= SOURCE_SHARE_MIN * countOf(ahead[0]!));
   }
 
   /** Without a source the node serves what it has. A value arrives whole, but a collection may lack members. */

@@ -3,7 +3,7 @@ import type { Replica } from "../replica/replica.ts";
 import { isComplete } from "../ring/peers.ts";
 import { ringOf } from "../ring/ring.ts";
 import { hasNode, partitionsOf } from "../ring/table.ts";
-import { SOURCE_DOWN, type Share } from "./filling.ts";
+import { SOURCE_DOWN, type Share } from "./share.ts";
 
 /** Undefined if the node is not partitioned. */
 export function ringShareOf(replica: Replica): Share | undefined {

@@ -2,6 +2,7 @@
 import { formatIncarnation } from "../../core/data/dot.ts";
 import type { Unfit } from "../../core/wire/extras.ts";
 import type { Summary } from "../../core/wire/message.ts";
+import type { Wholeness } from "../../core/wire/wholeness.ts";
 
 export class ClusterMember {
   /** The address at which the peer was first known. It is the peer's unique key on this node. */
@@ -51,6 +52,10 @@ export class ClusterMember {
   whyDown: string | undefined;
   roundTripMs: number | undefined;
   summary: Summary | undefined;
+  /** From its last ping or pong. Undefined if it runs 0.9.0 or older. */
+  wholeness: Wholeness | undefined;
+  /** This node waits for its data (../maintenance/full-share.ts), so it is not forgotten after a long outage. */
+  isSource = false;
   /** The number of consecutive comparisons in which the summaries differed. */
   differed = 0;
   /** The monotonic time at which the summaries last matched. */

@@ -214,7 +214,7 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
     onTick({ monotonicMs }) {
       for (const member of members) {
         const silentMs = monotonicMs - member.lastSeenMs;
-        if (!member.listed && !member.hasJoined && !member.isUp && silentMs > FORGET_AFTER_MS) remove(member);
+        if (!member.listed && !member.hasJoined && !member.isSource && !member.isUp && silentMs > FORGET_AFTER_MS) remove(member);
       }
       return [];
     },

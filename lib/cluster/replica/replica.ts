@@ -19,6 +19,7 @@ import type { Store } from "../../core/store/store.ts";
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { Unfit } from "../../core/wire/extras.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
+import { WHOLE } from "../../core/wire/wholeness.ts";
 import { createStaticMembership, type CreateMembership, type Membership } from "../membership/membership.ts";
 import type { PingerOptions } from "../membership/pinger.ts";
 import { PrimaryMode } from "../primary/primary-mode.ts";
@@ -65,6 +66,8 @@ export class Replica {
   readonly isInMemory: boolean;
   /** The node is about to stop, and says so in its pongs. */
   isStopping = false;
+  /** Sent in its pings and pongs. Set by ../maintenance/filling.ts. */
+  wholeness = WHOLE;
   /** Sweeps pass over these keys, while a long read needs their expired members. */
   readonly unswept = new Set<EntryKey>();
   readonly #older: OlderPeers;
@@ -162,7 +165,8 @@ export class Replica {
     const outputs = this.placement.step(input, sender, now, () =>
       primary === undefined ? this.#dispatch(input, sender ?? "", now) : this.#dispatchWith(primary, input, sender ?? "", now),
     );
-    const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(outputs)), now);
+    const withWholeness = withPingExtras(outputs, () => ({ wholeness: this.wholeness }));
+    const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(withWholeness)), now);
     return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers), now, input), now);
   }
 
@@ -299,6 +303,8 @@ export class Replica {
   #afterPing(ping: Ping, now: Now): Output[] {
     const member = this.membership.findNode({ id: "", instance: ping.instance });
     if (member?.isUp !== true) return [];
+    // A first ping has no extras.
+    if (ping.kind === "pong" || ping.extras !== undefined) member.wholeness = ping.extras?.wholeness;
     this.primary?.onPing(ping, member, now);
     return this.placement.onPing(ping, member, now);
   }

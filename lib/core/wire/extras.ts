@@ -23,6 +23,7 @@ import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossi
 import { readPoint, writePoint, type Point } from "./point.ts";
 import { readRingReport, readZones, writeRingReport, writeZones, type RingReport, type ZoneEntry } from "./ring-report.ts";
 import { readCopyReport, readVoterState, writeCopyReport, writeVoterState, type CopyReport, type VoterState } from "./voter-state.ts";
+import { readWholeness, writeWholeness, type Wholeness } from "./wholeness.ts";
 
 export interface Extras {
   /** In a ping: the sender's persistent id. Eight random bytes, one per character, generated with its data folder. */
@@ -75,6 +76,8 @@ export interface Extras {
   readonly receipts?: readonly string[] | undefined;
   /** In a pong: why a node that stops must not rely on the sender's copy (lib/cluster/maintenance/stop-check.ts). */
   readonly unfit?: Unfit | undefined;
+  /** In a ping: whether the sender has been filled, and which peers it waits for. 0.9.0 does not say. */
+  readonly wholeness?: Wholeness | undefined;
   /** In a ping: what the sender's server publishes to the other members (lib/cluster/replica/node-reports.ts). */
   readonly report?: NodeReport | undefined;
   /** In a ping of a partitioned node: its layout table and its copies. */
@@ -191,6 +194,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   dotsPage: { number: 55, write: writeDotsPage, read: readDotsPage },
   mark: { number: 48, write: (writer, mark) => writer.fixedChars(mark), read: (reader) => reader.fixedChars(8) },
   unfit: { number: 50, write: (writer, why) => writer.uint8(UNFIT.indexOf(why)), read: (reader) => UNFIT[reader.uint8()] ?? UNFIT[0] },
+  wholeness: { number: 120, write: writeWholeness, read: readWholeness },
   lost: {
     number: 51,
     write(writer, marks) {

@@ -112,7 +112,7 @@ const LIST_MAX = 1_024;
 export const ADDRESSES_MAX = 4;
 export const CLUSTER_IDS_MAX = 16;
 
-const ADDRESS_BYTES_MAX = 1_024;
+export const ADDRESS_BYTES_MAX = 1_024;
 /** In order of precedence: if two rows have the same version, the state that is later in this list wins. */
 export const MEMBERSHIP_STATES: readonly MembershipState[] = ["here", "replaced", "forgotten", "left"];
 

@@ -41,6 +41,8 @@ export interface BackupsDeps extends Omit<BackupOptions, "nowMs" | "warning" | "
   readonly clock: Clock;
   readonly log: Log;
   readonly completeness: Pick<Completeness, "causesOf">;
+  /** Whether the node has caught up with its peers since its start. */
+  readonly hasCaughtUp: () => boolean;
 }
 
 /** Limits concurrent streams, because each one reads the whole store. */
@@ -51,6 +53,8 @@ const RETRY_MS = 10 * 60_000;
 
 /** The same after a partition or etcd was unavailable, which passes by itself. */
 const RETRY_SOON_MS = 10_000;
+
+const BEHIND = "this node had not caught up with its peers since its start, so it may have lacked their writes";
 
 /** After the reason of a failure, the connection stays for this long, so that `concord backup` can still read it. */
 const BREAK_AFTER_MS = 500;
@@ -117,7 +121,14 @@ async function streamOf(pieces: AsyncGenerator<Buffer, void>, explain: (error: u
 function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & { readonly plan: BackupPlan }): Omit<Backups, "stream"> {
   const { folder, everyMs, keep } = plan;
   const names = backupNames(options.name);
-  const obstacles = (): string[] => options.completeness.causesOf("schedule", "waits");
+  const incomplete = (): string[] => options.completeness.causesOf("schedule", "waits");
+  /** A node that was away has an overdue backup, and outdated data. Its peers may never return, so the wait for them is limited. */
+  const patientUntilMs = clock.now().monotonicMs + Math.min(everyMs, RETRY_MS);
+  const obstacles = (): string[] => {
+    const causes = incomplete();
+    if (causes.length > 0 || options.hasCaughtUp() || clock.now().monotonicMs >= patientUntilMs) return causes;
+    return ["this node has not caught up with its peers since its start"];
+  };
   let last: BackupsView["last"];
   let failed: BackupsView["failed"];
   let running = false;
@@ -147,7 +158,9 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
       await makeFolders(folder).catch((error: unknown) => Promise.reject(fileError(folder, error)));
       await removeDrafts();
       const writer = new PieceWriter();
-      const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs, check: () => refuseFor(obstacles()) }, writer));
+      const warning = options.hasCaughtUp() ? undefined : BEHIND;
+      const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs, warning, check: () => refuseFor(incomplete()) }, writer));
+      if (warning !== undefined) log.write("warn", `the backup ${file} may be outdated: ${warning}`);
       last = { file, bytes, atMs: nowMs, tookMs: Math.round(clock.now().monotonicMs - monotonicMs) };
       failed = undefined;
       lostKeys = writer.lostKeys.count;

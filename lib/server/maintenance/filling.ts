@@ -1,12 +1,13 @@
-/** The part that fills a new node and reports an incomplete copy, and the file that says that the node is still copying. */
-import { existsSync, rmSync } from "node:fs";
+/** The part that fills a new node and reports an incomplete copy, and the file that marks a node that has not been filled. */
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Completeness } from "../../cluster/maintenance/completeness.ts";
-import type { Filling, FillingMark } from "../../cluster/maintenance/filling.ts";
+import type { Filling, MarkStorage } from "../../cluster/maintenance/filling.ts";
 import type { KeyFetcher } from "../../cluster/maintenance/first-copy.ts";
+import type { FillingMark } from "../../cluster/maintenance/share.ts";
 import type { Log } from "../../core/ports.ts";
+import { replaceFileDurablySync } from "../../storage/atomic-file.ts";
 import type { NodePart } from "../parts.ts";
-import { writeStateFile } from "../state-file.ts";
 
 export const FILLING_FILE = "concord-filling";
 
@@ -31,18 +32,28 @@ export function fillingPartOf(completeness: Completeness, filling: Filling | und
   };
 }
 
-export function fillingMarkIn(folder: string, log: Log): FillingMark {
+export function markStorageIn(folder: string, log: Log): MarkStorage {
   const file = join(folder, FILLING_FILE);
   return {
-    isSet: existsSync(file),
-    set: (isFilling) => (isFilling ? writeStateFile(file, "", "that the node is filling", log) : removeMark(file, log)),
+    mark: existsSync(file) ? readMark(file) : undefined,
+    save(mark) {
+      try {
+        // A mark that returns after a power loss only costs one more comparison.
+        if (mark === undefined) rmSync(file, { force: true });
+        else replaceFileDurablySync(file, JSON.stringify(mark));
+      } catch (error) {
+        log.write("warn", `could not update ${file}: ${(error as Error).message}`);
+      }
+    },
   };
 }
 
-function removeMark(file: string, log: Log): void {
+/** Releases up to 0.9.0 leave an empty file while they wait. */
+function readMark(file: string): FillingMark {
   try {
-    rmSync(file, { force: true });
-  } catch (error) {
-    log.write("debug", `could not remove ${file}: ${(error as Error).message}`);
+    const { hasWaited, sources } = JSON.parse(readFileSync(file, "utf8")) as FillingMark;
+    return { hasWaited, sources: sources.map(({ id, address }) => ({ id: id.toString(), address: address.toString() })) };
+  } catch {
+    return { hasWaited: true, sources: [] };
   }
 }

@@ -2,6 +2,7 @@
 import type { Maintenance } from "../../api/http/operator.ts";
 import type { Rest } from "../../core/pace.ts";
 import type { Clock, Log } from "../../core/ports.ts";
+import { CaughtUp } from "../../cluster/maintenance/caught-up.ts";
 import type { Completeness } from "../../cluster/maintenance/completeness.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { Family } from "../../runtime/metrics.ts";
@@ -43,7 +44,8 @@ export async function healDamage(node: Node): Promise<void> {
 export function createMaintenance({ node, plan, disk, fail, ...deps }: MaintenanceDeps): Maintenance & NodePart {
   if (disk !== undefined) disk.searches.areChecked = () => node.replica.scrubber.isRunning;
   const heal = (): Promise<void> => healDamage(node);
-  const backups = createBackups({ ...deps, plan, heal });
+  const caughtUp = new CaughtUp(node.replica);
+  const backups = createBackups({ ...deps, plan, heal, hasCaughtUp: () => caughtUp.isDone });
   const compactions = createCompactions({
     ...deps,
     disk,
@@ -81,11 +83,14 @@ export function createMaintenance({ node, plan, disk, fail, ...deps }: Maintenan
         return scheduled && (scheduled.failed === undefined ? 0 : 1);
       }),
     ],
+    onEvent: (event) => caughtUp.onEvent(event),
     onTick() {
       if (gone !== undefined) return;
       // A node without writes must notice it too.
       gone = disk?.whyGone();
       if (gone !== undefined) return fail(gone);
+      // A node that is still looking for its peers has no members yet.
+      if (plan !== undefined && !caughtUp.isDone && deps.completeness.causesOf("schedule", "waits").length === 0) caughtUp.update();
       backups.onTick();
       compactions.onTick();
     },

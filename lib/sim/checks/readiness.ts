@@ -1,11 +1,12 @@
 /** Checks that a new or emptied node holds its share when it is ready or allows a backup. Waived if a disk has lost something since. */
 import { Completeness } from "../../cluster/maintenance/completeness.ts";
-import { createFilling, type Filling, type FillingMark } from "../../cluster/maintenance/filling.ts";
+import { createFilling, type Filling } from "../../cluster/maintenance/filling.ts";
 import { ringShareOf } from "../../cluster/maintenance/ring-share.ts";
 import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import type { World } from "../world/world.ts";
+import { watchFirstCopy } from "./first-copy.ts";
 import type { WriteRecord } from "./ledger.ts";
 import { machineAt } from "../world/address-aliases.ts";
 
@@ -14,33 +15,31 @@ interface Readiness extends Pick<Filling, "onEvent" | "onTick"> {
 }
 
 /** Call this at each start. It checks the first moment at which the node is ready and sees other data. */
-export function watchReadiness(world: World, name: string, replica: Replica, mark: FillingMark): Readiness {
-  const filling = createFilling(replica, mark, ringShareOf(replica));
+export function watchReadiness(world: World, name: string, replica: Replica): Readiness {
+  const disk = world.disks.get(name)!;
+  const hadWaited = disk.mark?.hasWaited === true;
+  const filling = createFilling(replica, { mark: disk.mark, save: (mark) => (disk.mark = mark) }, ringShareOf(replica));
   const ring = ringOf(replica);
   const completeness = new Completeness({ replica, isRing: ring !== undefined, filling });
-  if (filling === undefined && !mark.isSet) return { completeness, onEvent: () => undefined, onTick: () => undefined };
+  if (filling?.state !== "unknown" && !hadWaited) return { completeness, onEvent: () => undefined, onTick: () => undefined };
   // A ring's backup comes from the other nodes.
   const claimsNothing = (): boolean =>
     completeness.causesOf("ready", "no").length > 0 && (ring !== undefined || completeness.causesOf("backup", "refused").length > 0);
   const { ledger, events, coverage } = world;
   const startMs = events.nowMs;
   const earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
+  const firstCopy = ring === undefined ? watchFirstCopy(world, name, replica) : undefined;
   let hasWaited = false;
   let isChecked = false;
-  /** For each process: whether it had values when it was first seen, but no more than this node. What it gains later is ordinary lag. */
-  const wasBehind = new Map<string, boolean>();
-  const isAhead = (peer: ClusterMember): boolean =>
-    mark.isSet ? hasMore(peer, 0) : hasMore(peer, replica.store.count) && wasBehind.get(peer.instance) !== true;
   const probe = (): void => {
     if (isChecked || world.lastLossMs > startMs) return;
-    for (const peer of ring === undefined ? replica.membership.members() : [])
-      if (hasMore(peer, 0) && !wasBehind.has(peer.instance)) wasBehind.set(peer.instance, !hasMore(peer, replica.store.count));
     if (claimsNothing()) {
       hasWaited = true;
       return;
     }
+    firstCopy?.onClaim();
     const share = earlier.filter(
-      (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(world, replica, record, isAhead),
+      (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(world, replica, record, hadWaited),
     );
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
     isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
@@ -52,6 +51,7 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
   return {
     completeness,
     onEvent(event) {
+      firstCopy?.onEvent(event);
       filling?.onEvent(event);
       probe();
     },
@@ -74,10 +74,10 @@ function isFilled({ disks, plan: { ring } }: World, name: string, { key }: Write
 }
 
 /** Whether the value belongs to the node's share, and the node sees a copy that it must wait for. */
-function isOwed({ disks }: World, replica: Replica, { key, dot }: WriteRecord, isAhead: (peer: ClusterMember) => boolean): boolean {
+function isOwed({ disks }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
   const ring = ringOf(replica);
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
-  if (ring === undefined) return sources.some(isAhead);
+  if (ring === undefined) return sources.some((peer) => hasMore(peer, wasFilling ? 0 : replica.store.count));
   // A wiped first node may found a second ring (founding.ts), whose members cannot know the values of the first.
   const isOffered = sources.some(({ address }) => disks.get(machineAt(address))?.knows(dot));
   return isOffered && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;

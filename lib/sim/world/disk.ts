@@ -6,6 +6,7 @@
  * reports. In a ring each incarnation belongs to one partition, and a copy that is being dropped holds nothing.
  */
 import { Damage, isEntry } from "./damage.ts";
+import type { FillingMark } from "../../cluster/maintenance/share.ts";
 import { firstAtOrAfter } from "../../core/data/bytes.ts";
 import { ByteReader, readRanges } from "../../core/data/codec.ts";
 import { Context } from "../../core/data/context.ts";
@@ -82,6 +83,8 @@ export class Disk {
   damaged = false;
   /** Its node has left the cluster for good: what only this disk holds is lost. */
   isRetired = false;
+  /** The file that marks a node that has not been filled. */
+  mark: FillingMark | undefined;
 
   constructor(deps: DiskDeps) {
     this.#deps = deps;

@@ -71,8 +71,6 @@ export class Machine implements Receiver {
   readonly #network: Network;
   readonly #planned: PlannedNode;
   readonly #prng: Prng;
-  /** The file that a filling node keeps in its data directory. */
-  #isFilling = false;
   #running: RunningNode | undefined;
   #generation = 0;
   #pausedUntilMs = 0;
@@ -253,7 +251,7 @@ export class Machine implements Receiver {
     if (fate === "empty" || fate === "copy") this.voterRecord &&= blankRecord([]);
     if (fate === "empty" || fate === "twin") for (const id of [this.id, other?.id].slice(0, fate === "twin" ? 2 : 1)) this.#mayGo(id);
     if (fate === "empty") this.disk.empty();
-    if (fate === "empty" || fate === "twin" || fate === "copy") this.#isFilling = false;
+    if (fate === "empty" || fate === "twin" || fate === "copy") this.disk.mark = fate === "twin" ? other!.disk.mark : undefined;
     if (fate === "empty" || fate === "twin") this.clock.forget(other?.clock);
     if (fate === "twin") this.disk.copyFrom(other!.disk);
     if (fate === "empty" || fate === "twin") [this.id, this.remembered] = fate === "twin" ? [other!.id, other!.remembered] : [];
@@ -461,7 +459,7 @@ export class Machine implements Receiver {
     const view = data.observe(replica, clock);
     this.#world.onStarted?.(replica);
     this.#world.streams.watch(name, replica);
-    const readiness = watchReadiness(this.#world, name, replica, { isSet: this.#isFilling, set: (is) => (this.#isFilling = is) });
+    const readiness = watchReadiness(this.#world, name, replica);
     const generation = this.#generation;
     const transport = {
       send: (to: string, message: Message) => {
