@@ -80,6 +80,8 @@ export class DerivedRows {
   readonly #isMirror: () => boolean;
   /** How many stored values each intent hides, where that is known without reading them. */
   readonly #hidden = new Map<EntryKey, number>();
+  /** The last deletion in steps that was looked up in this batch. Its context may be large, and each removed member needs it. */
+  #lastClearing: { readonly key: EntryKey; readonly clearing: Clearing } | undefined;
   readonly #ownName: string;
   readonly #hasher: DotHasher;
   /** Undefined until somebody asks, and after a binary key has changed. */
@@ -138,6 +140,7 @@ export class DerivedRows {
 
   /** Call this for each batch. */
   writeRows(dotRoot: Digest): void {
+    this.#lastClearing = undefined;
     this.writeSummaries();
     if (!this.isUsed || this.isStale) return;
     const writer = new ByteWriter(32);
@@ -173,8 +176,17 @@ export class DerivedRows {
   }
 
   clearingOf(key: EntryKey): Clearing | undefined {
+    if (this.#lastClearing?.key === key) return this.#lastClearing.clearing;
     const bytes = valueAt(this.overlay, CLEARING + key);
-    return bytes === undefined || bytes === "damaged" ? undefined : decodeClearing(bytes);
+    if (bytes === undefined || bytes === "damaged") return undefined;
+    this.#lastClearing = { key, clearing: decodeClearing(bytes) };
+    return this.#lastClearing.clearing;
+  }
+
+  #writeClearing(key: EntryKey, clearing: Clearing | undefined): void {
+    this.mayBeClearing = true;
+    this.#lastClearing = undefined;
+    this.overlay.set(CLEARING + key, clearing && encodeClearing(clearing));
   }
 
   /** Call this after the entry's row has been set. Never throws `damaged`, because the entry has already changed. */
@@ -227,8 +239,7 @@ export class DerivedRows {
   }
 
   #beginClearing(key: EntryKey, seen: Context | undefined): void {
-    this.mayBeClearing = true;
-    this.overlay.set(CLEARING + key, seen && encodeClearing({ seen, next: membersPrefix(key) }));
+    this.#writeClearing(key, seen && { seen, next: membersPrefix(key) });
   }
 
   /** Damage may have hit the intent, or the row that follows from it. */
@@ -269,6 +280,7 @@ export class DerivedRows {
   }
 
   dropRow(at: StorageKey): void {
+    this.#lastClearing = undefined;
     this.overlay.set(at, undefined);
     this.touch();
   }
@@ -282,9 +294,8 @@ export class DerivedRows {
 
   /** Starts, continues or ends a deletion in steps. A start hides all present members at once. */
   setClearing(key: EntryKey, clearing: Clearing | undefined, isStart = false): void {
-    this.mayBeClearing = true;
     this.touch();
-    this.overlay.set(CLEARING + key, clearing && encodeClearing(clearing));
+    this.#writeClearing(key, clearing);
     this.#update(key, (summary) => Object.assign(summary, isStart ? emptySummary() : {}, { isClearing: clearing !== undefined }));
   }
 

@@ -36,9 +36,6 @@ const CLEAR_STEP_BYTES = 16 * 1024 * 1024;
  */
 const CLEAR_BATCH_ROWS = 40_000;
 
-/** Each step of a deletion stores the context that it has seen: up to about 128 kB. */
-const CLEARING_RANGES_MAX = 65_536;
-
 /** An entry to push to the peers. */
 export interface ChangedEntry {
   readonly key: EntryKey;
@@ -171,10 +168,10 @@ export class CollectionWriter {
     } else this.removeSeen(() => true);
   }
 
-  /** A context that holds all members' dots. A lower bound of a large one would not, and those members would outlive the deletion. */
+  /** A context that holds all members' dots. Each step of the deletion stores it, so it must not have more gaps than there are values. */
   #seenOfMembers(values: number): Context {
     const { collections, context } = this.#store;
-    if (context.rangeCount <= Math.max(CLEARING_RANGES_MAX, values)) return context;
+    if (context.exceptionCount <= values) return context;
     const dots: Dot[] = [];
     for (const [, siblings] of collections.entriesUnder(membersPrefix(this.#key))) dots.push(...dotsOf(siblings));
     return Context.of(dots.sort(compareDots));

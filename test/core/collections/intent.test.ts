@@ -166,3 +166,26 @@ for (const history of [undefined, "keep"] as const)
     await finish(side);
     t.deepEqual(membersIn(store), [6]);
   });
+
+for (const [members, gaps] of [
+  [3_000, 1_000],
+  [5, 1_000],
+] as const)
+  test(`a deletion of ${members} members beside ${gaps} gaps stores no more gaps than members, and reads them once a step`, async (t) => {
+    const side = await openTestStore("a");
+    const { store, storage } = side;
+    store.joinContext(Context.of(numbers(0, gaps + 1).map((n) => ({ incarnation: "rebuilt!", counter: 2 * n + 1 }))));
+    add(store, numbers(0, members));
+    hide(store);
+    t.true(...compared(store.collections.clearingOf("s")!.seen.exceptionCount, "<=", members));
+    await side.persist();
+    const get = storage.get.bind(storage);
+    let reads = 0;
+    storage.get = (key) => {
+      if (key === `${CLEARING}s`) reads++;
+      return get(key);
+    };
+    await finish(side);
+    t.deepEqual([membersIn(store), store.count], [[], 0]);
+    t.true(...compared(reads, "<=", 2 + Math.ceil(members / 1_024)));
+  });
