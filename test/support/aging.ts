@@ -1,4 +1,5 @@
 /** Makes nodes old quickly. To the data, a restart is nothing but a new incarnation. */
+import { DotSource } from "../../lib/core/store/dots-and-stamps.ts";
 import { Store } from "../../lib/core/store/store.ts";
 import type { Teardown } from "./teardown.ts";
 
@@ -13,4 +14,14 @@ export function ageWithEachBatch(t: Teardown): void {
     return takeChanges.call(this);
   };
   t.teardown(() => void (Store.prototype.takeChanges = takeChanges));
+}
+
+/** Until the teardown, every store of this process leaves a gap in its context before each write, like one that was rebuilt. */
+export function leaveGaps(t: Teardown): void {
+  const next = Reflect.get(DotSource.prototype, "next");
+  DotSource.prototype.next = function (this: DotSource, seen) {
+    next.call(this, seen);
+    return next.call(this, seen);
+  };
+  t.teardown(() => void (DotSource.prototype.next = next));
 }

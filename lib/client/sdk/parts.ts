@@ -63,8 +63,8 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
         await store.put(key, update.text, { ...options, ...precondition });
         return update.isChanged;
       } catch (error) {
-        const wasCreated = current === undefined && error instanceof ClientError && error.code === "condition-failed";
-        if (!wasCreated || triesLeft === 1) throw error;
+        const isOutdated = error instanceof ClientError && error.code === "condition-failed";
+        if (!isOutdated || triesLeft === 1) throw error;
       }
     }
   };

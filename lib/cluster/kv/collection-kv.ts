@@ -4,8 +4,8 @@ import { deadlineKey } from "../../core/collections/entries.ts";
 import { withRecentPages } from "../../core/collections/recent-pages.ts";
 import { decodeSummary, SUMMARY } from "../../core/collections/rows.ts";
 import { KeyState } from "../../core/collections/state.ts";
-import { readCollectionToken, type CollectionVersion } from "../../core/collections/version-token.ts";
-import type { Dot } from "../../core/data/dot.ts";
+import { hasReceived, readCollectionToken, type CollectionVersion } from "../../core/collections/version-token.ts";
+import { pendingState } from "../../core/collections/writer.ts";
 import { isExpired, type Siblings } from "../../core/data/entry.ts";
 import { markAt, type EntryKey } from "../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX, isMemberKey } from "../../core/data/reserved-keys.ts";
@@ -36,7 +36,7 @@ const readSummary = cachedParser(decodeSummary);
 interface Lag {
   readonly differing: readonly string[];
   readonly missing: number;
-  readonly seen: readonly Dot[] | undefined;
+  readonly version: CollectionVersion | undefined;
 }
 
 export class KvCollections {
@@ -166,17 +166,23 @@ export class KvCollections {
 
   /**
    * A quorum read fetches only the key's own entry. Members are fetched by repairs: from the `differing` peers, until `missing` of them
-   * are read in full, and from any peers until this node has the writes in `seen`. Rejects with `behind` or `too-few-copies`.
+   * are read in full, and from any peers until this node has the writes in `version`. Rejects with `behind` or `too-few-copies`.
    */
-  async catchUp(key: EntryKey, { differing, missing, seen }: Lag, repairs: OperatorRepairs): Promise<void> {
+  async catchUp(key: EntryKey, { differing, missing, version }: Lag, repairs: OperatorRepairs): Promise<void> {
     if (!(await this.repairFromSome(differing, missing, repairs)))
       throw new ConcordError("too-few-copies", "this node could not fetch the collection's members from enough nodes in time");
-    if (seen === undefined) return;
-    const { context } = this.#stores.storeOf(key);
-    const isBehind = (): boolean => seen.some(({ incarnation, counter }) => context.contiguous(incarnation) < counter);
+    if (version === undefined) return;
+    const store = this.#stores.storeOf(key);
+    const isBehind = (): boolean =>
+      version.seen.some(({ incarnation, counter }) => store.context.contiguous(incarnation) < counter) &&
+      !rejectIfDamaged(this.#node, () => hasReceived(version, store, pendingState(store, key, this.#clock.now().wallMs)));
+    // After a rebuild, a gap may stay that no peer can fill.
+    let mayFillGaps = false;
     for (const { address, isUp } of this.#node.replica.placement.peersServing(key))
-      if (isUp && isBehind()) await this.#repairFrom(address, repairs);
-    if (isBehind()) throw new ConcordError("behind", "this node has not received all members that the token has seen; try again");
+      if (isBehind() && !(isUp && (await this.#repairFrom(address, repairs)))) mayFillGaps = true;
+    const lacksLast = version.seen.some(({ incarnation, counter }) => store.context.highest(incarnation) < counter);
+    if ((mayFillGaps || lacksLast) && isBehind())
+      throw new ConcordError("behind", "this node has not received all members that the token has seen; try again");
     // What a push has delivered may not be durable yet.
     await this.#node.write([], 1);
   }

@@ -176,14 +176,14 @@ export function createKv(deps: KvDeps): NodeKv {
 
     async refresh(key, { copies, token }) {
       const bytes = checkKey(key);
-      const vector = token === undefined ? undefined : collections.versionIn(bytes, token)?.seen;
-      const seen = token === undefined || vector !== undefined ? [] : decodeToken(digestKey, bytes, token);
+      const version = token === undefined ? undefined : collections.versionIn(bytes, token);
+      const seen = token === undefined || version !== undefined ? [] : decodeToken(digestKey, bytes, token);
       const result = await node.read(bytes, copies, seen);
       if (!result.ok) throw result.error;
       const { differing = [] } = result;
       // More peers than needed may have answered. Their members are not fetched.
       const spare = Math.min(differing.length, Math.max(0, result.copies - copies));
-      await collections.catchUp(bytes, { differing, missing: differing.length - spare, seen: vector }, operatorRepairs);
+      await collections.catchUp(bytes, { differing, missing: differing.length - spare, version }, operatorRepairs);
       return result.copies - spare;
     },
 

@@ -19,8 +19,8 @@ import type { Held } from "./source.ts";
 import type { KeyState } from "./state.ts";
 
 /**
- * The dots for a token. The vector stops at a gap in the context, because a member in the gap has not been seen. `written`: the client's
- * own last write, which may have left no value.
+ * The dots for a token. The vector stops at a gap in the context, because a member in the gap has not been seen (version-token.ts goes
+ * further). `written`: the client's own last write, which may have left no value.
  */
 export function seenDots({ summary, own }: KeyState, context: Pick<Context, "contiguous">, written?: Dot): Dot[] {
   const ofOwn = new Map<Incarnation, number>();
@@ -91,6 +91,11 @@ export class SinceRead {
     return members;
   }
 
+  /** The dots of the values that the client seems to have read, including those that are gone. */
+  dotsRead(): Dot[] {
+    return [...this.#coveredDots(), ...this.#found.ofRead.map(({ dot }) => dot)];
+  }
+
   /** The base's member with this id, if an entry that the client has not seen hides it. */
   replacedInBase(type: CollectionType, id: string): Held | undefined {
     const member = this.#state.base?.get(id);
@@ -122,19 +127,22 @@ export class SinceRead {
 
   /** How many of the values that the client has read are gone. */
   #missingByWriter(): Map<Incarnation, number> {
-    const { collections } = this.#store;
-    const { key } = this.#state;
     const missing = new Map<Incarnation, number>();
     const writers = new Set<Incarnation>();
     for (const { incarnation, counter } of this.#seen) {
       if (writers.has(incarnation)) missing.set(incarnation, counter);
       writers.add(incarnation);
     }
-    const cleared = collections.clearingOf(key)?.seen;
-    for (const [, siblings] of collections.entriesUnder(membersPrefix(key))) {
-      for (const dot of dotsOf(unlessCleared(siblings, cleared)))
-        if (this.hasSeen(dot) && missing.has(dot.incarnation)) missing.set(dot.incarnation, missing.get(dot.incarnation)! - 1);
-    }
+    for (const { incarnation } of this.#coveredDots())
+      if (missing.has(incarnation)) missing.set(incarnation, missing.get(incarnation)! - 1);
     return missing;
+  }
+
+  *#coveredDots(): Iterable<Dot> {
+    const { collections } = this.#store;
+    const { key } = this.#state;
+    const cleared = collections.clearingOf(key)?.seen;
+    for (const [, siblings] of collections.entriesUnder(membersPrefix(key)))
+      yield* dotsOf(unlessCleared(siblings, cleared)).filter(this.hasSeen);
   }
 }

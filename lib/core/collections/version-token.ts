@@ -4,6 +4,9 @@
  * A token has room for 64 writers, and each restart of a node makes a new one. So it names the latest, and ends with a hash of the whole
  * collection and one of the omitted dots. If either matches, a node can restore those dots from its own summary.
  *
+ * A vector cannot describe gaps in the context, in which a member may still arrive. So a token that reaches past a gap says so, and is
+ * accepted only if the values that it covers, with those removed since, add up to the hash of the whole collection.
+ *
  * Each hash takes the place of a dot's incarnation. Version 0.8.0 would wait for those dots, so beside it a long token is only cut.
  */
 import { tagOf } from "../data/condition.ts";
@@ -14,8 +17,10 @@ import type { EntryKey } from "../data/layout.ts";
 import { membersPrefix } from "../data/reserved-keys.ts";
 import { decodeToken, encodeToken, TOKEN_DOTS_MAX, tooManyWriters } from "../data/token.ts";
 import { ConcordError } from "../errors.ts";
+import { MEMBER_CHANGES_MAX } from "../interface/collections.ts";
 import type { Store } from "../store/store.ts";
-import { seenDots } from "./seen.ts";
+import { valueCount } from "./rows.ts";
+import { seenDots, SinceRead } from "./seen.ts";
 import type { KeyState } from "./state.ts";
 
 export interface CollectionVersion {
@@ -31,20 +36,39 @@ const NAMED_WRITERS_MAX = (TOKEN_DOTS_MAX - HASH_DOTS) / 2;
 
 const CUT_TOKEN = "this version token cannot name all writers of the collection; upgrade all nodes and read it again, or use If-Match";
 
+const UNPROVEN_TOKEN = "the collection has changed, and this node cannot tell which members were read; read it again for a new token";
+
+/** Begins the hash of the omitted dots if the token reaches past a gap. Version 0.9.0 then finds no match, and refuses the write. */
+const PAST_GAP = "gaps";
+
+/** Version 0.9.0 ends its vector at a gap, and adds the hash of no dots. */
+const NONE_OMITTED = new Digest().toHash().slice(0, 8);
+
 const WITHOUT_GAPS = { contiguous: () => COUNTER_MAX };
 
 /** It is sealed for another key, so that it cannot be taken for the dots of the key's own values. */
 export function collectionToken(store: Store, state: KeyState, seen: readonly Dot[]): string {
   const { digestKey } = store.options;
   const encode = (dots: readonly Dot[]): string => encodeToken(digestKey, membersPrefix(state.key), dots);
-  if ((seen.length <= TOKEN_DOTS_MAX && coversMembers(seen, state)) || !store.peersReadTokenHashes()) return encode(seen);
-  const writers = byWriter(seen);
+  if (!store.peersReadTokenHashes()) return encode(seen);
+  const full = pastGaps(seen, state);
+  if (full === undefined && seen.length <= TOKEN_DOTS_MAX) return encode(seen);
+  const writers = byWriter(full ?? seen);
   // The first may be the client's own write.
   const omitted = writers.splice(1, writers.length - NAMED_WRITERS_MAX);
-  const hash = new WritersHash(digestKey);
+  const hash = new WritersHash(digestKey, full !== undefined);
   for (const dots of omitted) hash.add(dots);
-  const hashes = [hashOfWhole(digestKey, state), hash.text].map((incarnation) => ({ incarnation, counter: HASH_COUNTER }));
-  return encode([...writers.flat(), ...hashes]);
+  const whole = hashOfWhole(digestKey, state.key, state.summary?.sum, dotsOf(state.own));
+  return encode([...writers.flat(), ...[whole, hash.text].map((incarnation) => ({ incarnation, counter: HASH_COUNTER }))]);
+}
+
+/** The dots that `seen` would have without gaps in the context; undefined if no gap has cut it. */
+function pastGaps(seen: readonly Dot[], state: KeyState): Dot[] | undefined {
+  const full = seenDots(state, WITHOUT_GAPS);
+  if (full.every(coverageBy(seen))) return undefined;
+  const [first] = seen;
+  const isOwnRemoval = first !== undefined && !coverageBy(full)(first);
+  return isOwnRemoval ? seenDots(state, WITHOUT_GAPS, first) : full;
 }
 
 /** Throws `invalid` for any other token. */
@@ -62,17 +86,56 @@ export function restoreSeen({ seen, hashes }: CollectionVersion, store: Store, s
   const isCut = named.size === TOKEN_DOTS_MAX && !coversMembers(seen, state);
   if (isCut) throw new ConcordError("condition-failed", CUT_TOKEN);
   if (hashes === undefined) return seen;
-  if (hashes.whole === hashOfWhole(digestKey, state)) return seenDots(state, WITHOUT_GAPS);
-  const others = byWriter(seenDots(state, store.context).filter(({ incarnation }) => !named.has(incarnation)));
-  if (isDeletion && others.length === 0) return seen;
+  const isPastGap = hashes.omitted.startsWith(PAST_GAP);
+  const isOmitted = ({ incarnation }: Dot): boolean => !named.has(incarnation);
+  if (hashes.whole === hashOfWhole(digestKey, state.key, state.summary?.sum, dotsOf(state.own))) {
+    const all = seenDots(state, WITHOUT_GAPS);
+    // The token's own dots also tell which members have come and gone since. Those of version 0.9.0 may end at a gap.
+    return isPastGap ? [...seen, ...all.filter(isOmitted)] : all;
+  }
+  // Nothing is left that the client could have read.
+  if (isDeletion && state.summary === undefined && state.own.length === 0) return seen;
+  const needsProof = isPastGap || hashes.omitted === NONE_OMITTED;
+  const others = byWriter(seenDots(state, needsProof ? WITHOUT_GAPS : store.context).filter(isOmitted));
+  if (isDeletion && others.length === 0 && !needsProof) return seen;
   // Writers that are newer than the token come last.
-  const hash = new WritersHash(digestKey);
+  const hash = new WritersHash(digestKey, isPastGap);
   let count = 0;
   for (; hash.text !== hashes.omitted; count++) {
     if (count === others.length) throw tooManyWriters();
     hash.add(others[count]!);
   }
-  return [...seen, ...others.slice(0, count).flat()];
+  const restored = [...seen, ...others.slice(0, count).flat()];
+  if (needsProof && hashWhenRead(store, state, restored) !== hashes.whole) throw new ConcordError("condition-failed", UNPROVEN_TOKEN);
+  return restored;
+}
+
+/** Whether the token's hash proves that this node has received all that was read, whatever gaps its context has. */
+export function hasReceived(version: CollectionVersion, store: Store, state: KeyState): boolean {
+  const [first] = version.seen;
+  if (version.hashes?.omitted.startsWith(PAST_GAP) !== true || first === undefined) return false;
+  try {
+    restoreSeen(version, store, state, false);
+    // The client's own removal leaves no value to hash.
+    return store.context.has(first);
+  } catch (error) {
+    if (error instanceof ConcordError && error.code === "condition-failed") return false;
+    throw error;
+  }
+}
+
+/** What the hash of the whole collection was, if the client has read exactly what these dots cover. This scans the collection. */
+function hashWhenRead(store: Store, state: KeyState, seen: readonly Dot[]): string | undefined {
+  const { digestKey } = store.options;
+  if (state.summary !== undefined && valueCount(state.summary) > MEMBER_CHANGES_MAX) return undefined;
+  const since = new SinceRead(store, state, seen);
+  const sum = new Digest();
+  const hasher = new DotHasher(digestKey);
+  for (const { incarnation, counter } of since.dotsRead()) {
+    hasher.hash(incarnation, counter);
+    sum.addDot(hasher);
+  }
+  return hashOfWhole(digestKey, state.key, sum.toHash(), dotsOf(state.own).filter(since.hasSeen));
 }
 
 export function coversMembers(seen: readonly Dot[], { summary }: KeyState): boolean {
@@ -81,8 +144,8 @@ export function coversMembers(seen: readonly Dot[], { summary }: KeyState): bool
 }
 
 /** Unlike the key's tag, it includes hidden members. */
-function hashOfWhole(digestKey: DigestKey, { key, own, summary }: KeyState): string {
-  return Buffer.from(tagOf(digestKey, key + (summary?.sum ?? ""), dotsOf(own)), "base64url").toString("latin1");
+function hashOfWhole(digestKey: DigestKey, key: EntryKey, memberSum: string | undefined, own: readonly Dot[]): string {
+  return Buffer.from(tagOf(digestKey, key + (memberSum ?? ""), own), "base64url").toString("latin1");
 }
 
 function byWriter(dots: readonly Dot[]): Dot[][] {
@@ -95,13 +158,15 @@ function byWriter(dots: readonly Dot[]): Dot[][] {
 class WritersHash {
   readonly #sum = new Digest();
   readonly #hasher: DotHasher;
+  readonly #prefix: string;
 
-  constructor(digestKey: DigestKey) {
+  constructor(digestKey: DigestKey, isPastGap: boolean) {
     this.#hasher = new DotHasher(digestKey);
+    this.#prefix = isPastGap ? PAST_GAP : "";
   }
 
   get text(): string {
-    return this.#sum.toHash().slice(0, 8);
+    return (this.#prefix + this.#sum.toHash()).slice(0, 8);
   }
 
   add(dots: readonly Dot[]): void {

@@ -315,11 +315,11 @@ test("a capped stream keeps its rows, and an append to it writes a record and th
   const node = nodes.nodes[0]!;
   const [sizes, dots] = [new Set<number>(), new Set<number>()];
   for (let i = 0; i < 120; i++) {
-    const { counter } = node.node.replica.store;
+    const before = node.node.replica.store.context.dotCount();
     await nodes.run(0, `XADD k MAXLEN ~ 20 * n ${i}`);
     if (i < 21) continue;
     sizes.add(rowKeys(node, "e").length + rowKeys(node, "k").length);
-    dots.add(node.node.replica.store.counter - counter);
+    dots.add(node.node.replica.store.context.dotCount() - before);
   }
   // The third dot names the removal.
   t.deepEqual([sizes.size, [...dots], recordsOf(node).length], [1, [3], 20]);

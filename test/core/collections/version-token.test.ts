@@ -4,7 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import { META } from "../../../lib/core/data/layout.ts";
 import { MANY_RESTARTS } from "../../support/aging.ts";
-import { createDrivenNode, type DrivenNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { change, jsonAt, push, remove, restarted, set, startNodes, write } from "./support.ts";
 
@@ -106,6 +106,62 @@ test("a token covers the members behind the gaps of a rebuilt store", async (t) 
   const node = await restarted(before, (row) => row !== META);
   await write(node, { token: tokenAt(node) });
   t.is(jsonAt(node), undefined);
+});
+
+/** The second write leaves no value, so a rebuild puts a gap before the later members. */
+async function rebuilt(type: "set" | "list"): Promise<DrivenNode> {
+  const node = await createDrivenNode("a");
+  const add = (name: string) => change(node, type, type === "set" ? set(name) : push(name));
+  await add("a");
+  for (const value of [Buffer.from("1"), undefined]) await write(node, { key: "other", value });
+  for (const name of ["b", "c"]) await add(name);
+  return restarted(node, (row) => row !== META);
+}
+
+for (const type of ["set", "list"] as const)
+  test(`in a rebuilt store, a token edits a ${type} that has changed since the read`, async (t) => {
+    const node = await rebuilt(type);
+    const token = tokenAt(node);
+    await change(node, type, type === "set" ? set("theirs") : push("theirs"));
+    await put(node, ["mine", "a", "c"], token);
+    t.deepEqual((jsonAt(node) as string[]).toSorted(), ["a", "c", "mine", "theirs"]);
+    t.is(await node.kv.refresh("k", { copies: 1, token }), 1);
+    await write(node, { token });
+    t.deepEqual((jsonAt(node) as string[]).toSorted(), ["mine", "theirs"]);
+  });
+
+test("a rebuilt store refuses a token once it has forgotten a member that was read", async (t) => {
+  const node = await rebuilt("set");
+  const token = tokenAt(node);
+  await change(node, "set", remove("b"));
+  await t.throwsAsync(put(await restarted(node), ["a", "b"], token), { code: "condition-failed", message: /read it again/ });
+});
+
+test("a store reads with a token from before its rebuild, because no peer can fill its gaps", async (t) => {
+  const before = await fill(await createDrivenNode("a"), "set", 3, false);
+  await change(before, "set", remove("m1"), set("last"));
+  const node = await restarted(before, (row) => row !== META);
+  t.is(await node.kv.refresh("k", { copies: 1, token: tokenAt(before) }), 1);
+});
+
+test("a token never removes a member that arrives in a gap after the read, and needs no peer for a read", async (t) => {
+  const { nodes, withoutPushes, cut, heal } = await startNodes(2);
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
+  await change(a, "set", set("first"));
+  await heal();
+  await withoutPushes(() => change(a, "set", set("late")));
+  await change(a, "set", set("read"));
+  await flushMicrotasks();
+  cut();
+  t.deepEqual(jsonAt(b), ["first", "read"]);
+  const token = tokenAt(b);
+  await change(b, "set", set("local"));
+  t.is(await b.kv.refresh("k", { copies: 1, token }), 1);
+  await heal();
+  for (const node of nodes) {
+    await t.throwsAsync(write(node, { token }), { code: "condition-failed" });
+    await t.throwsAsync(put(node, ["first"], token), { code: "condition-failed" });
+  }
 });
 
 test("an object that many incarnations have written still merges by fields", async (t) => {
