@@ -31,6 +31,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     replace: "if (!isReplaced && siblings.length === 0) this.touches",
   },
   {
+    plan: "touch-after-overwrite",
+    name: "a touch resurrects a value that was overwritten before a restart",
+    file: "lib/core/store/touches.ts",
+    find: " || this.#overwritten.has(key, stamp)",
+    replace: "",
+  },
+  {
     plan: "quick-empty-return",
     name: "a node that returns empty before it is marked down is refused",
     file: "lib/cluster/replica/member-exchange.ts",

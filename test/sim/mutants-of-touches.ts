@@ -11,8 +11,8 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
   {
     name: "the deletion of a value before its expiry is not recorded",
     file: "lib/core/store/touches.ts",
-    find: "if (latest !== undefined && !this.has(key, latest)) this.#add({ key, stamp: latest });",
-    replace: "if (latest === undefined) this.#add({ key, stamp: { ms: 0, tick: 0 } });",
+    find: "this.#deleted.has(key, stamp) || ",
+    replace: "",
   },
   {
     name: "a write that has seen a value does not replace its touched copies",

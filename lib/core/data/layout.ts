@@ -9,6 +9,7 @@
  *   s <key>                marks a key with several values, for listing conflicts
  *   t                      the total of equal siblings, and the digest of the store that it describes (store/duplicates.ts)
  *   d <key>                records the deletion of a value that would have expired later
+ *   o <key>                the same for a value that a client has overwritten
  *   k …                    summaries and indexes of collections (lib/core/collections/rows.ts)
  *   q <key>                quarantine mark: the writes that this key lost to disk damage, until it has a value again
  *   u                      left by a rescue: rows may be missing, so the next opening scrubs the store, whatever its size
@@ -16,7 +17,7 @@
  *   r                      only with voters: the copy was restored, and has not joined a history since (history/lineage.ts)
  *   w                      only with one history: the last record of the WAL was broken, under this claim (history/history.ts)
  *
- * All rows except b, d, e, h, p, q, r, u and w can be derived from the e rows, and are rebuilt if they disagree. The data file holds the e and i
+ * All rows except b, d, e, h, o, p, q, r, u and w can be derived from the e rows, and are rebuilt if they disagree. The data file holds the e and i
  * rows in a leaner form (lib/storage/lean/lean-storage.ts).
  */
 import { charsOfBytes } from "./bytes.ts";
@@ -29,6 +30,7 @@ export type EntryKey = string;
 export const META: StorageKey = "m";
 export const CONTEXT = "c";
 export const DELETED = "d";
+export const OVERWRITTEN = "o";
 export const ENTRY = "e";
 export const INDEX = "i";
 export const MARK = "q";
@@ -60,10 +62,6 @@ export function entryAt(key: EntryKey): StorageKey {
 
 export function severalAt(key: EntryKey): StorageKey {
   return SEVERAL + key;
-}
-
-export function deletedAt(key: EntryKey): StorageKey {
-  return DELETED + key;
 }
 
 export function markAt(key: EntryKey): StorageKey {

@@ -204,6 +204,7 @@ export class Store {
     const sibling = withExpiry(planned, observed, { dot, stamp, expiresAtMs, writer: this.options.name, contentType, value, digest });
     const siblings = write(before, observed, sibling);
     const record = this.#apply(key, before, siblings, [dot]);
+    if (input.touches === undefined && this.history?.isMerging !== false) this.touches.onOverwritten(key, before, observed, sibling);
     return { key, before, after: siblings, dot, entry: { key, record, gone: observed } };
   }
 
@@ -222,7 +223,7 @@ export class Store {
     const dot = this.#issueDot(key, observed, nowMs);
     const record = this.#apply(key, before, siblings, [dot]);
     this.recentDeletions.add(dot, key);
-    if (!isReplaced) this.touches.earlyDeletions.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
+    if (!isReplaced) this.touches.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
     return { key, before, after: siblings, dot, entry: { key, record, gone: [...observed, dot] } };
   }
 

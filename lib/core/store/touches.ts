@@ -19,32 +19,69 @@ import type { Change, LocalWrite, MergeOutcome } from "./change.ts";
 import type { Context } from "../data/context.ts";
 import { includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { isExpired, sameSiblings, dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
-import { prefixEnd, DELETED, deletedAt, type EntryKey } from "../data/layout.ts";
+import { prefixEnd, DELETED, OVERWRITTEN, type EntryKey } from "../data/layout.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { concurrentHyperLogLogs } from "../policy/hyperloglog.ts";
 import { canMerge, show, mergesValues } from "../policy/policy.ts";
 import { mergesByParts, policyHeld, policyOf } from "../policy/stored.ts";
-import { winningTtl } from "../data/ttl-version.ts";
+import { ttlOf, winningTtl } from "../data/ttl-version.ts";
 import type { Policies } from "../policy/names.ts";
 import type { RecentRemovals, Written } from "./removals.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import { ByteReader, ByteWriter, NAME_BYTES_MAX } from "../data/codec.ts";
-import { Ring } from "../data/ring-buffer.ts";
 import type { StorageKey } from "../ports.ts";
-import { readPastDamage, valueAt } from "../rows/walk.ts";
+import { readPastDamage } from "../rows/walk.ts";
 import type { WireEntry } from "../wire/message.ts";
 import { nameWithTouch, type Touched } from "../data/touched.ts";
 
-/** The store's state for resolving touches. */
+/**
+ * The store's state for resolving touches.
+ *
+ * When a touched copy arrives late, the store must know whether a client has ended the original or it merely expired. In both cases the
+ * value is gone, and so may be the value that replaced it. So the store records the values with a TTL that clients have ended.
+ */
 export class TouchState {
-  readonly earlyDeletions: EarlyDeletions;
   /** Changes that resolved touches and have not been pushed to peers yet. */
   readonly unsent: Change[] = [];
+  /** Two lists, because overwrites are frequent and would evict the deletions. */
+  readonly #deleted: EndedValues;
+  readonly #overwritten: EndedValues;
 
   constructor(overlay: Overlay, budget?: StoreBudget) {
-    // Four times its share, because deletions are spread unevenly and an evicted one is forgotten.
-    this.earlyDeletions = new EarlyDeletions(overlay, Math.min(EARLY_DELETIONS_MAX, shareOf(budget, 4 * EARLY_DELETIONS_MAX)));
+    // Four times its share, because keys are spread unevenly and an evicted one is forgotten.
+    const max = Math.min(ENDED_KEYS_MAX, shareOf(budget, 4 * ENDED_KEYS_MAX));
+    this.#deleted = new EndedValues(overlay, DELETED, max);
+    this.#overwritten = new EndedValues(overlay, OVERWRITTEN, max);
   }
+
+  onDeleted(key: EntryKey, deleted: Siblings, nowMs: number): void {
+    // The TTL may have been removed here, and extended elsewhere.
+    for (const value of deleted) if (hasHadTtl(value) && !isExpired(value, nowMs)) this.#deleted.add(key, value.stamp);
+  }
+
+  /** `observed`: which of the values the write has removed. */
+  onOverwritten(key: EntryKey, before: Siblings, observed: readonly Dot[], written: Sibling): void {
+    for (const value of before) {
+      if (!hasHadTtl(value) || !includesDot(observed, value.dot) || !replaces(written, value)) continue;
+      // A timestamp from a clock that is ahead would count against the new value too.
+      if (compareStamps(value.stamp, written.stamp) < 0) this.#overwritten.add(key, value.stamp);
+    }
+  }
+
+  /** Whether a client has ended a value with this timestamp or a later one. */
+  hasEnded(key: EntryKey, stamp: Stamp): boolean {
+    return this.#deleted.has(key, stamp) || this.#overwritten.has(key, stamp);
+  }
+}
+
+function hasHadTtl(value: Sibling): boolean {
+  return ttlOf(value).version > 0;
+}
+
+/** A value that merges with the old one, such as an increment, does not replace it. */
+function replaces(written: Written | undefined, old: Sibling): boolean {
+  const policy = written && policyOf(written);
+  return policy === undefined || !canMerge(policy, old);
 }
 
 /** The part of the store that this file needs. */
@@ -108,16 +145,12 @@ export function touchesDeletedBy(
 
 function mayHaveExpired(key: EntryKey, copy: Sibling, here: TouchedStore): boolean {
   const { expiringSince } = copy.touched!;
-  return expiringSince !== undefined && here.context.has(expiringSince) && !here.touches.earlyDeletions.has(key, copy.stamp);
+  return expiringSince !== undefined && here.context.has(expiringSince) && !here.touches.hasEnded(key, copy.stamp);
 }
 
 /** Whether another value replaced the original. `together`: the values touched along with it, which are therefore concurrent. */
 function wasReplaced(key: EntryKey, copy: Sibling, together: Siblings, before: Siblings, here: TouchedStore): boolean {
-  // A value that merges with the copy, such as an increment, does not replace it.
-  const isRival = (written: Written | undefined): boolean => {
-    const policy = written && policyOf(written);
-    return policy === undefined || !canMerge(policy, copy);
-  };
+  const isRival = (written: Written | undefined): boolean => replaces(written, copy);
   const removals = here.recentRemovals.of(key);
   const rivalsFrom = (at: number): { readonly dot: Dot; readonly written: Written | undefined }[] => [
     ...removals.slice(at).filter(({ written }) => isRival(written) && !together.some((one) => isSameWrite(written, one))),
@@ -143,7 +176,7 @@ export function resolveTouches(
   nowMs: number,
 ): MergeOutcome {
   const { key, before, after } = outcome;
-  if (after.length === 0) here.touches.earlyDeletions.onDeleted(key, before, nowMs);
+  if (after.length === 0) here.touches.onDeleted(key, before, nowMs);
   if (touches === undefined && after.every(({ expiresAtMs }) => expiresAtMs === after[0]!.expiresAtMs)) return outcome;
   return resolve(outcome, touches ?? { copies: [], outlived: [] }, here, nowMs);
 }
@@ -216,77 +249,53 @@ function addsParts(key: EntryKey, others: Siblings, outlived: Siblings, policies
 }
 
 /** About 2 MB of keys. */
-export const EARLY_DELETIONS_MAX = 16_384;
+export const ENDED_KEYS_MAX = 16_384;
 
-interface Deletion {
-  readonly key: EntryKey;
-  /** The timestamp of the latest deleted value. */
-  readonly stamp: Stamp;
-}
-
-/**
- * Records keys whose value was deleted before it expired.
- *
- * When a touched copy arrives late, the store must know whether the original was deleted or merely expired, but in both cases the value is
- * gone. So deletions of values with a TTL are recorded here.
- *
- * The list is bounded and survives a restart. If a deletion has been evicted, a late touch resurrects the value.
- */
-export class EarlyDeletions {
+/** The timestamp of each key's latest ended value. The list survives a restart. Once a key is evicted, a late touch resurrects its value. */
+export class EndedValues {
   readonly #overlay: Overlay;
+  /** The kind of its rows. */
+  readonly #prefix: string;
   readonly #max: number;
   /** Oldest first. Loaded from the storage on first use. */
-  #order: Ring<Deletion> | undefined;
+  #stamps: Map<EntryKey, Stamp> | undefined;
+  /** Stays at the oldest key. A new iterator would first pass the slots of all evicted ones. */
+  #oldest: Iterator<EntryKey, undefined> | undefined;
 
-  constructor(overlay: Overlay, max = EARLY_DELETIONS_MAX) {
+  constructor(overlay: Overlay, prefix: string, max: number) {
     this.#overlay = overlay;
+    this.#prefix = prefix;
     this.#max = max;
   }
 
-  onDeleted(key: EntryKey, deleted: Siblings, nowMs: number): void {
-    let latest: Stamp | undefined;
-    for (const sibling of deleted) {
-      if (sibling.expiresAtMs === 0 || isExpired(sibling, nowMs)) continue;
-      if (latest === undefined || compareStamps(sibling.stamp, latest) > 0) latest = sibling.stamp;
+  add(key: EntryKey, stamp: Stamp): void {
+    // A late copy of an older value may end after a newer value. Keep the newer timestamp.
+    if (this.has(key, stamp)) return;
+    const stamps = this.#stamps!;
+    stamps.delete(key);
+    stamps.set(key, stamp);
+    this.#overlay.set(this.#prefix + key, encode(stamp));
+    while (stamps.size > this.#max) {
+      const oldest = (this.#oldest ??= stamps.keys()).next().value!;
+      stamps.delete(oldest);
+      this.#overlay.set(this.#prefix + oldest, undefined);
     }
-    // A late copy of an older value may be deleted after a newer value. Keep the newer timestamp.
-    if (latest !== undefined && !this.has(key, latest)) this.#add({ key, stamp: latest });
   }
 
-  /** Whether a value with this timestamp or a later one was deleted. */
+  /** Whether a value with this timestamp or a later one has ended. */
   has(key: EntryKey, stamp: Stamp): boolean {
-    const deleted = this.#stampOf(key);
-    return deleted !== undefined && compareStamps(stamp, deleted) <= 0;
+    const ended = (this.#stamps ??= this.#read()).get(key);
+    return ended !== undefined && compareStamps(stamp, ended) <= 0;
   }
 
-  #add(deletion: Deletion): void {
-    this.#order ??= this.#read();
-    const oldest = this.#order.add(deletion);
-    if (oldest !== undefined && this.#isLast(oldest)) this.#overlay.set(deletedAt(oldest.key), undefined);
-    this.#overlay.set(deletedAt(deletion.key), encode(deletion.stamp));
-  }
-
-  /** The key may have been written and deleted again since. */
-  #isLast({ key, stamp }: Deletion): boolean {
-    const last = this.#stampOf(key);
-    return last !== undefined && compareStamps(last, stamp) === 0;
-  }
-
-  #stampOf(key: EntryKey): Stamp | undefined {
-    const value = valueAt(this.#overlay, deletedAt(key));
-    return value === undefined || value === "damaged" ? undefined : decode(value);
-  }
-
-  #read(): Ring<Deletion> {
-    const deletions: Deletion[] = [];
-    for (let from: StorageKey | undefined = DELETED; from !== undefined;) {
-      const { rows, next } = readPastDamage(this.#overlay, from, prefixEnd(DELETED), PAGE_ROWS);
-      for (const { key, value } of rows) deletions.push({ key: key.slice(DELETED.length), stamp: decode(value) });
+  #read(): Map<EntryKey, Stamp> {
+    const ended: [EntryKey, Stamp][] = [];
+    for (let from: StorageKey | undefined = this.#prefix; from !== undefined;) {
+      const { rows, next } = readPastDamage(this.#overlay, from, prefixEnd(this.#prefix), PAGE_ROWS);
+      for (const { key, value } of rows) ended.push([key.slice(this.#prefix.length), decode(value)]);
       from = next;
     }
-    const order = new Ring<Deletion>(this.#max);
-    for (const deletion of deletions.sort((a, b) => compareStamps(a.stamp, b.stamp))) order.add(deletion);
-    return order;
+    return new Map(ended.sort(([, a], [, b]) => compareStamps(a, b)));
   }
 }
 

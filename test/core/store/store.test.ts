@@ -12,7 +12,7 @@ import type { WireEntry } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import type { LocalWrite } from "../../../lib/core/store/change.ts";
 import { checkWrite } from "../../../lib/core/store/local-write.ts";
-import { EARLY_DELETIONS_MAX } from "../../../lib/core/store/touches.ts";
+import { ENDED_KEYS_MAX } from "../../../lib/core/store/touches.ts";
 import { DELETED, META } from "../../../lib/core/data/layout.ts";
 import { ENTRY_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
 import { createRandom, START_MS } from "../../support/deterministic.ts";
@@ -188,7 +188,7 @@ longTest("no tombstones: 100,000 deletions leave only one range and bounded cach
   }
   // Recent deletions of values with a TTL are recorded (touches.ts).
   const remembered = [...rowsOf(storage, DELETED)].length;
-  t.true(...compared(remembered, "<=", EARLY_DELETIONS_MAX));
+  t.true(...compared(remembered, "<=", ENDED_KEYS_MAX));
   t.deepEqual(rowCounts(storage), { entries: 0, index: 0, expiry: 0, context: 1, several: 0, all: 2 + remembered });
   t.deepEqual([store.context.incarnationCount, store.context.exceptionCount], [1, 0]);
   t.deepEqual([...store.context.rangesOf(store.incarnation!)], [1, 200_000]);

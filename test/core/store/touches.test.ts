@@ -188,6 +188,39 @@ test("a touch does not resurrect a deleted sibling, even after a restart", async
   t.deepEqual([nodes.shown(0)?.value, nodes.shown(1)?.value], ["stays", "stays"]);
 });
 
+const anyStep = fc.record({
+  act: fc.constantFrom("set", "set-briefly", "persist", "delete", "wait", "restart"),
+  isPushed: fc.boolean(),
+});
+
+test("a value that was extended during a cut stays, unless the other side has ended it, whenever that side restarts", async (t) => {
+  const property = fc.asyncProperty(fc.boolean(), fc.array(anyStep, { maxLength: 6 }), async (hasPredecessor, steps) => {
+    const nodes = await Placement.create(3, "latest");
+    const inMs = (ms: number) => ({ expiresAtMs: nodes.nowMs + ms });
+    for (const value of hasPredecessor ? ["earlier", "session"] : ["session"]) nodes.put(0, value, inMs(30_000));
+    nodes.converge();
+    nodes.apply(1, { write: undefined, touch: inMs(3_600_000) });
+    let isEnded = false;
+    for (const { act, isPushed } of steps) {
+      nodes.nowMs += 100;
+      isEnded ||= act !== "persist" && act !== "wait" && act !== "restart" && nodes.shown(0)?.value === "session";
+      if (act === "restart") await nodes.reopen(0);
+      else if (act === "wait") nodes.nowMs += 4_000;
+      else if (act === "delete") nodes.apply(0, { write: undefined });
+      else if (act === "persist") nodes.apply(0, { write: undefined, touch: { expiresAtMs: 0 } });
+      else nodes.put(0, "revoked", act === "set" ? {} : inMs(2_000));
+      nodes.sweep(0);
+      if (isPushed) nodes.push(0, 2);
+    }
+    nodes.nowMs += 60_000;
+    nodes.sweep(0);
+    await nodes.reopen(0);
+    nodes.converge();
+    for (const at of [0, 1, 2]) assert.equal(nodes.shown(at)?.value === "session", !isEnded);
+  });
+  await holdsAsync(t, property, { numRuns: 400 });
+});
+
 /** Node 1 extends a value, while node 0 sets the given TTLs and pushes each. Node 0 receives nothing. */
 async function touchedApart(firstTtlMs: number, ttlsMs: readonly number[], extensions: number): Promise<Placement> {
   const nodes = await Placement.create(3, "latest");
