@@ -21,6 +21,6 @@ test("a folder is rescued in place, and no node starts on one whose rescue has n
   await t.throwsAsync(startTestNode(t, { folder: unfinished }), { message: /holds damaged/ });
   t.regex((await rescue(unfinished)).stdout, /rescued 1 value/);
   t.regex((await rescue(folder)).stdout, /rescued 1 value/);
-  await t.throwsAsync(rescue(folder), { message: /holds concord-format.json/ });
+  await t.throwsAsync(rescue(folder), { message: /holds concord-filling/ });
   t.is(await (await startTestNode(t, { folder })).command("GET key"), '"kept"');
 });
