@@ -9,7 +9,10 @@ import assert from "node:assert";
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, relative } from "node:path/posix";
 
-const PURE = ["core", ...["repair", "push", "membership", "primary", "replica", "ring", "node", "kv"].map((name) => `cluster/${name}`)];
+const PURE = [
+  "core",
+  ...["repair", "push", "membership", "expiry", "primary", "replica", "ring", "node", "kv"].map((name) => `cluster/${name}`),
+];
 
 /**
  * A layer is a folder or file of lib/, or cmd. Besides its own files it may import:
@@ -32,8 +35,9 @@ const layers = {
   "cluster/repair": { from: ["core"] },
   "cluster/push": { from: ["core", "cluster/repair"] },
   "cluster/membership": { from: ["core"] },
+  "cluster/expiry": { from: ["core", "cluster/membership"] },
   "cluster/primary": { from: ["core", "cluster/repair", "cluster/push", "cluster/membership"] },
-  "cluster/replica": { from: ["core", "cluster/repair", "cluster/push", "cluster/membership", "cluster/primary"] },
+  "cluster/replica": { from: ["core", "cluster/repair", "cluster/push", "cluster/membership", "cluster/expiry", "cluster/primary"] },
   "cluster/ring": { from: ["core", "cluster/repair", "cluster/push", "cluster/membership", "cluster/replica"] },
   "cluster/node": { from: ["core", "cluster/replica"], typesFrom: ["cluster/primary"] },
   "cluster/kv": { from: ["core", "cluster/replica"], typesFrom: ["cluster/node"] },

@@ -363,7 +363,7 @@ function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }:
   return { allowed: allowOrigins, trustsOwnMachine: tokenFile === undefined && insecure !== true, address };
 }
 
-function replicaOptionsOf({ name, address, id, peers, voters }: Resources, options: NodeOptions): ReplicaOptions {
+function replicaOptionsOf({ name, address, id, peers, voters, parts }: Resources, options: NodeOptions): ReplicaOptions {
   const { pingEveryMs, timeoutMs, join: others = [], cluster, gossipPeers, mqtt, folder } = options;
   const primary = primarySettingsOf(options);
   const joins = others.length > 0;
@@ -380,6 +380,7 @@ function replicaOptionsOf({ name, address, id, peers, voters }: Resources, optio
     primary,
     voters: voters && { names: voters.names, record: voters.record },
     isInMemory: folder === undefined && options.storage === undefined,
+    isDiscovering: () => parts.isDiscovering,
     ...memberOptions,
   };
 }

@@ -115,7 +115,8 @@ export function createMembers(deps: MembersDeps): Members {
     ...(!member.isUp && member.whyDown !== undefined && { why: member.whyDown }),
   });
 
-  const list = (): readonly MemberRow[] => {
+  /** `withDormant`: also the members that this node has stopped pinging, because they were silent for long. */
+  const list = (withDormant = false): readonly MemberRow[] => {
     const [ownRow, ...others] = exchange.rows;
     const known = membership.members();
     const ids = new Set(known.map(({ id }) => id));
@@ -127,22 +128,21 @@ export function createMembers(deps: MembersDeps): Members {
       asked: true,
       joined: ownRow?.hasJoined === true,
     };
-    const uncontacted = others.filter(({ id, belongs, hasJoined }) => belongs === "here" && hasJoined && !ids.has(id));
+    const uncontacted = others.filter(({ id, belongs, hasJoined }) => belongs === "here" && (hasJoined || withDormant) && !ids.has(id));
     return [
       here,
       ...known.map(rowOf),
-      ...uncontacted.map(({ id, name, addresses }): MemberRow => ({
+      ...uncontacted.map(({ id, name, addresses, hasJoined }): MemberRow => ({
         id: formatIncarnation(id),
         name,
         addresses,
         state: "unknown",
-        joined: true,
+        joined: hasJoined,
       })),
     ];
   };
 
-  const find = (memberName: string): MemberRow => {
-    const rows = list();
+  const find = (memberName: string, rows = list()): MemberRow => {
     const found = rows.filter(({ id, name, addresses }) => [name, id, ...addresses].includes(memberName.replace(/\/$/, "")));
     if (found.length === 1) return found[0]!;
     const names = rows.map(({ name, addresses }) => (name === "" ? addresses[0] : name)).join(", ");
@@ -196,8 +196,9 @@ export function createMembers(deps: MembersDeps): Members {
     forget(name) {
       // A node that has been silent for long is no longer listed, but is still in the etcd group.
       const isListed = list().some((row) => [row.name, row.id, ...row.addresses].includes(name.replace(/\/$/, "")));
-      if (!isListed && group.forget(name)) return;
-      const row = find(name);
+      const wasInGroup = !isListed && group.forget(name);
+      if (wasInGroup && !list(true).some((row) => row.name === name)) return;
+      const row = find(name, list(!isListed));
       checkRemovable(row);
       const { id, asked, addresses, name: memberName } = row;
       if (asked === true) throw new ConcordError("invalid", "a node cannot forget itself: use concord leave");

@@ -89,6 +89,8 @@ export type Mode = "full-copy" | "ring" | "primary" | "voters";
 export type Covered =
   | (typeof REWINDS)[number]
   | (typeof STORAGE)[number]
+  | "extended-kept"
+  | "lapsed-gone"
   | "zone-outage"
   | "zone-outage-survived"
   | (typeof ROLES)[number]

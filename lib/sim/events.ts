@@ -16,9 +16,20 @@ export class Events {
   #nowMs = 0;
   /** Number of events that have run at `#nowMs`. */
   #atOnce = 0;
+  #leaptMs = 0;
 
   get nowMs(): number {
     return this.#nowMs;
+  }
+
+  /** What correct clocks show. */
+  get trueMs(): number {
+    return this.#nowMs + this.#leaptMs;
+  }
+
+  /** Lets time pass without any event, as if all machines were paused. */
+  leap(byMs: number): void {
+    this.#leaptMs += byMs;
   }
 
   /** True if an event keeps rescheduling itself without delay. A real node would be in a busy loop. */

@@ -196,6 +196,8 @@ export type PlannedFault =
     }
   | { readonly kind: "slow-disk"; readonly atMs: number; readonly untilMs: number; readonly node: string; readonly delayMs: number }
   | { readonly kind: "pause"; readonly atMs: number; readonly node: string; readonly forMs: number }
+  /** This much time passes at once, on all clocks. */
+  | { readonly kind: "leap"; readonly atMs: number; readonly byMs: number }
   /** Sets the offset of the wall clock. A smaller offset than before makes the clock jump backwards. */
   | { readonly kind: "clock"; readonly atMs: number; readonly node: string; readonly offsetMs: number }
   /** The node restarts with a different clock offset. `reboots` is true if the whole machine restarts too. */

@@ -7,6 +7,7 @@
 import { Clients } from "./world/clients.ts";
 import { checkCollections, checkNoLeftovers, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
 import { checkExpiringCollections, hasExpiringCollections, scheduleExpiringClients } from "./checks/expiring-collections.ts";
+import { playSlidingClients } from "./checks/sliding-ttls.ts";
 import { checkStreamRecords, hasStreamRecords, scheduleStreamClients } from "./checks/stream-records.ts";
 import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts";
 import type { Coverage } from "./coverage.ts";
@@ -88,10 +89,12 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   if (hasExpiringCollections(plan)) scheduleExpiringClients(world, [...machines.values()]);
   if (hasStreamRecords(plan)) scheduleStreamClients(world, [...machines.values()]);
   if (hasStopQuestions(plan)) scheduleStopQuestions(world, [...machines.values()]);
+  const leap = plan.faults.find((fault) => fault.kind === "leap");
+  const checkSliding = leap && playSlidingClients(world, machines, leap.byMs);
   await drain();
   await run(world, plan.endMs);
   faults.heal();
-  const rounds = world.failure === undefined ? await converge(world, [...machines.values()]) : 0;
+  const rounds = world.failure === undefined ? await converge(world, [...machines.values()], checkSliding) : 0;
   await idle(world, [...machines.values()], checkPrimary);
   // A copy, because a run that fails can leave a node starting, which logs more lines later.
   return { failure: world.failure, coverage: world.coverage, rounds, transcript: [...(world.transcript ?? [])] };
@@ -108,7 +111,7 @@ export async function run(world: World, untilMs: number): Promise<void> {
 }
 
 /** Returns the number of rounds until convergence. */
-async function converge(world: World, machines: readonly Machine[]): Promise<number> {
+async function converge(world: World, machines: readonly Machine[], checkSliding: (() => void) | undefined): Promise<number> {
   const healedMs = world.events.nowMs;
   const isRing = world.plan.ring !== undefined;
   const whyDifferent = () => (isRing ? whyUnsettled(world, machines) : areEqual(machines) ? undefined : "the nodes still differ");
@@ -125,6 +128,7 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
       if (hasCollections(world.plan)) checkCollections(world, machines);
       if (hasExpiringCollections(world.plan)) checkExpiringCollections(world, machines);
       if (hasStreamRecords(world.plan)) checkStreamRecords(world, machines);
+      checkSliding?.();
       checkPeers(world, machines);
       await run(world, world.events.nowMs + NEXT_SWEEP_MS);
       for (const machine of machines) checkSwept(world, machine);

@@ -14,6 +14,7 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   recovery: () => import("./recovery/main.ts"),
   age: () => import("./age/main.ts"),
   background: () => import("./age/background.ts"),
+  absence: () => import("./age/absence.ts"),
   capacity: () => import("./age/capacity.ts"),
   wire: () => import("./wire.ts"),
   ring: () => import("./ring/ring.ts"),

@@ -105,7 +105,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "collection laws: the sweep removes a spared generation",
     laws: true,
-    file: "lib/cluster/replica/collection-sweep.ts",
+    file: "lib/cluster/expiry/collection-sweep.ts",
     find: "else writer.removeExpired();",
     replace: "else writer.clear();",
   },

@@ -5,7 +5,44 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: "only one slice of expired values is removed per tick, whatever the backlog",
     file: "lib/cluster/replica/background-work.ts",
-    find: "this.#isBehind = 2 * siblings >= limit || slice.isOver;",
+    find: "this.#isBehind = 2 * siblings >= limit || slice.isOver || collections.hasMore;",
     replace: "this.#isBehind = changes.length > limit;",
+  },
+  {
+    name: "a member that is away holds expired collections back for only a month",
+    file: "lib/cluster/expiry/horizons.ts",
+    find: "return this.#horizonsMs.get(id) ?? 0;",
+    replace: "return Math.max(this.#horizonsMs.get(id) ?? 0, this.#tickedMs - 30 * 86_400_000);",
+  },
+  {
+    name: "only members that are up must give their proof",
+    file: "lib/cluster/expiry/removal-proof.ts",
+    find: "contacts.holders.filter(({ id }) => peers.mayHold(id))",
+    replace: "contacts.holders.filter(({ id, member }) => peers.mayHold(id) && member?.isUp === true)",
+  },
+  {
+    name: "any answer counts as proof, whatever dots it shows",
+    file: "lib/cluster/expiry/removal-proof.ts",
+    find: "return this.#round.unseen.has(key);",
+    replace: "return this.#round.unseen.has(key) && false;",
+  },
+  {
+    name: "a member's last contact stays at the first one",
+    file: "lib/cluster/membership/contacts.ts",
+    find: "return { id, name, member, contactMs };",
+    replace: "return { id, name, member, contactMs: Math.min(contactMs, 1) };",
+  },
+  {
+    name: "a holder that is down counts as having no copy",
+    ring: true,
+    file: "lib/cluster/ring/moves.ts",
+    find: "!hasCopy(peer) && !isHolder(table, partition, peer.id)",
+    replace: "!peer.member.isUp || (!hasCopy(peer) && !isHolder(table, partition, peer.id))",
+  },
+  {
+    name: "the removal of an expired copy does not name its first deadline",
+    file: "lib/core/store/store.ts",
+    find: "const dots = firstDeadlinesOf(before.filter((sibling) => isExpired(sibling, nowMs)));",
+    replace: "const dots = firstDeadlinesOf(before.filter((sibling) => isExpired(sibling, nowMs))).slice(0, 0);",
   },
 ];

@@ -76,8 +76,8 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "restart-before-id",
     name: "a peer that has pinged but not answered is not saved",
     file: "lib/cluster/replica/member-exchange.ts",
-    find: 'addresses.some((address) => membership.find(address)?.id === "")',
-    replace: "false",
+    find: "const members = rows.map(",
+    replace: 'const members = rows.filter(({ id }) => this.#deps.membership.findNode({ id, instance: "" })).map(',
   },
   {
     plan: "poller-address",
@@ -195,9 +195,9 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
   {
     plan: "late-leftover",
     name: "a deadline without members is never swept",
-    file: "lib/cluster/replica/collection-sweep.ts",
-    find: "for (const key of leftovers.keys)",
-    replace: "for (const key of leftovers.keys.slice(0, 0))",
+    file: "lib/cluster/expiry/collection-sweep.ts",
+    find: " && take(LEFTOVER, prefixEnd(LEFTOVER))",
+    replace: "",
   },
   {
     plan: "forgotten-founder",

@@ -1,6 +1,6 @@
 /**
- * Tells watchers that a collection has expired when reads begin to hide it. Its entries stay until the peers' writes have arrived
- * (replica/collection-sweep.ts), which can take an hour. Their removal causes an event only if none was sent here.
+ * Tells watchers that a collection has expired when reads begin to hide it. Its entries stay until their removal is proven safe
+ * (expiry/collection-sweep.ts), which waits for absent members. Their removal causes an event only if none was sent here.
  */
 import { scoreChars, SCORE_BYTES } from "../../core/collections/ids.ts";
 import { DUE, typeCount } from "../../core/collections/rows.ts";
@@ -10,7 +10,6 @@ import type { KvEvent } from "../../core/interface/kv.ts";
 import type { Clock, StorageKey } from "../../core/ports.ts";
 import { readPastDamage } from "../../core/rows/walk.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../core/store/expiry.ts";
-import { DELIVERY_MS } from "../replica/collection-sweep.ts";
 import type { Later } from "./kv-repairs.ts";
 import type { KvStores } from "./kv-stores.ts";
 import type { Node } from "../node/node.ts";
@@ -18,8 +17,14 @@ import type { Node } from "../node/node.ts";
 /** Keys to examine before clients get a turn. */
 const SLICE_KEYS = 256;
 
+/** While clients keep writing, summaries never match. A primary that has been in touch for this long has delivered its older writes. */
+const DELIVERY_MS = 15_000;
+
 /** Bounds the memory while a peer is down. Further collections get their event when they are removed. */
 const REPORTED_MAX = 250_000;
+
+/** In each tick. */
+const WAITING_EXAMINED_MAX = 128;
 
 interface Deps {
   readonly node: Node;
@@ -35,7 +40,7 @@ interface Deps {
 
 export class ExpiryEvents {
   readonly #deps: Deps;
-  /** Collections that have had their event and await removal, oldest first. */
+  /** Collections that have had their event and await removal. */
   readonly #reported = new Set<EntryKey>();
   /** Deadlines from before the start are left to the removal, because peers may have extended them since. */
   #examinedUntilMs: number;
@@ -97,11 +102,14 @@ export class ExpiryEvents {
 
   *#slices(): Generator<void> {
     const { clock, isWatched, expiredStateOf } = this.#deps;
-    let forgotten = 0;
+    let examined = 0;
+    let waiting = Math.min(WAITING_EXAMINED_MAX, this.#reported.size);
     for (const key of this.#reported) {
-      if (expiredStateOf(key) !== undefined) break;
       this.#reported.delete(key);
-      if (++forgotten % SLICE_KEYS === 0) yield;
+      // Those that wait for an absent member move to the end, so that the others are forgotten.
+      if (expiredStateOf(key) !== undefined) this.#reported.add(key);
+      if (this.#reported.has(key) && --waiting <= 0) break;
+      if (++examined % SLICE_KEYS === 0) yield;
     }
     const afterMs = this.#examinedUntilMs;
     const untilMs = clock.now().wallMs;

@@ -26,9 +26,7 @@ export interface OwnRow {
   readonly address: string;
 }
 
-/** How long the row of a departed member is kept, in case a node that was offline still lists it as a member. */
-const GONE_FOR_MS = 30 * 86_400_000;
-
+/** The rows of departed members are kept for any time, because a node that was away still lists them as members. */
 const GONE_MAX = 512;
 
 export class MemberList {
@@ -91,7 +89,7 @@ export class MemberList {
     const { id, name, instance, address } = this.#own();
     const belongs = this.#hasLeft ? "left" : "here";
     const ownRow: GossipMember = { id, name, instance, version: this.#version, belongs, hasJoined: this.#hasJoined, addresses: [address] };
-    const others = this.saved.map(({ goneMs: _, ...row }) => {
+    const others = this.saved.map(({ goneMs: _, contactMs: _contact, isDormant: _dormant, ...row }) => {
       const route = routeOf(row.id);
       return route === undefined ? row : { ...row, addresses: mergeAddresses([...row.addresses.slice(0, 1), route], row.addresses) };
     });
@@ -136,11 +134,11 @@ export class MemberList {
     this.#changed();
   }
 
-  /** Drops the oldest rows of departed members. */
-  onTick(wallMs: number): void {
-    const gone = this.saved.filter(({ goneMs }) => goneMs > 0).sort((a, b) => a.goneMs - b.goneMs);
-    const tooMany = gone.length - GONE_MAX;
-    for (const [at, { id, goneMs }] of gone.entries()) if (at < tooMany || wallMs - goneMs > GONE_FOR_MS) this.#rows.delete(id);
+  /** Drops the oldest rows of departed members. Replaced ones go first: each restart of a node without a folder adds one. */
+  onTick(): void {
+    const rankOf = ({ belongs }: SavedMember): number => (belongs === "replaced" ? 0 : 1);
+    const gone = this.saved.filter(({ goneMs }) => goneMs > 0).sort((a, b) => rankOf(a) - rankOf(b) || a.goneMs - b.goneMs);
+    for (const { id } of gone.slice(0, -GONE_MAX)) this.#rows.delete(id);
   }
 
   #changed(): void {

@@ -1,13 +1,36 @@
-/** Adds the members that the previous run has saved to the configured peers. */
+/** What a node saves about its members, and how the next run adds them to the configured peers. */
 import type { Now } from "../../core/ports.ts";
 import type { Remembered, SavedMember } from "../../core/wire/member-gossip.ts";
 import type { ConfiguredAddresses } from "./configured-addresses.ts";
 import type { ClusterMember } from "./member.ts";
 import type { Membership } from "./membership.ts";
 
+/** `contactMs`: see contacts.ts. */
+export function rowToSave(membership: Membership, saved: SavedMember, contactMs: number | undefined): SavedMember {
+  const { contactMs: _contact, isDormant: _dormant, ...row } = saved;
+  const member = membership.findNode({ id: row.id, instance: "" });
+  // A peer that has pinged this node but not answered it yet is known only by its address.
+  const isPinged = member !== undefined || row.addresses.some((address) => membership.find(address)?.id === "");
+  const { storesMembers, storesStreams, storesGroups } = member ?? {};
+  return {
+    ...row,
+    ...(storesMembers !== undefined && { storesMembers, storesStreams, storesGroups }),
+    ...(contactMs !== undefined && { contactMs }),
+    ...(row.belongs === "here" && !row.hasJoined && !isPinged && { isDormant: true }),
+  };
+}
+
+/** Differs whenever the state must be saved again. */
+export function changesIn({ cluster, members, configured }: Remembered): string {
+  const rows = members.map(({ id, version, belongs, storesMembers, storesStreams, storesGroups, contactMs, isDormant }) =>
+    [id, version, belongs, storesMembers, storesStreams, storesGroups, contactMs, isDormant].join(),
+  );
+  return [JSON.stringify(configured), ...cluster.ids, String(cluster.isAlone), ...rows].join();
+}
+
 /** A member that was forgotten is not contacted, even if it is a configured peer. */
 export function restoreMembers(membership: Membership, rows: readonly SavedMember[], configured: ConfiguredAddresses, now: Now): void {
-  const here = rows.filter(({ belongs }) => belongs === "here");
+  const here = rows.filter(({ belongs, isDormant }) => belongs === "here" && isDormant !== true);
   const used = new Set(here.flatMap(({ addresses }) => addresses));
   const forgotten = rows.flatMap(({ belongs, addresses }) => (belongs === "forgotten" ? addresses : []));
   const gone = configured.saved.flatMap(({ fate, address }) => (fate === "gone" ? address : []));

@@ -28,6 +28,7 @@ import type { Transport } from "../../core/wire/transport.ts";
 import type { Fetch, OnApplied } from "../replica/input.ts";
 import type { Input, Operation, Replica } from "../replica/replica.ts";
 import { ChangeTrackers } from "./change-trackers.ts";
+import { ExtensionFetch } from "./extension-fetch.ts";
 import { PendingRequests } from "./pending-requests.ts";
 import { NodePrimary } from "./primary.ts";
 import { SpaceCheck } from "./space-check.ts";
@@ -87,6 +88,7 @@ export class Node {
   #listeners: NodeListeners;
   readonly #pending = new PendingRequests();
   readonly #space: SpaceCheck;
+  readonly #extensions: ExtensionFetch;
   /** Inputs that the replica has not seen yet. */
   #inbox: Queued[] = [];
   #urgent: Queued[] = [];
@@ -109,6 +111,7 @@ export class Node {
     this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later, unswept: deps.replica.unswept });
     this.replication = new NodeReplication(deps.replica, deps.clock, () => this.tick("wake"));
     this.#space = new SpaceCheck(deps.replica, deps.storage, (queued) => this.#enqueue(queued));
+    this.#extensions = new ExtensionFetch({ ...deps, placement: deps.replica.placement, fetch: (key, fetch) => this.fetch(key, fetch) });
     const mode = deps.replica.primary;
     const handOver = (to: string | undefined, retires: boolean) => this.#request((ticket) => ({ type: "hand-over", ticket, to, retires }));
     this.#primary = mode && new NodePrimary({ mode, clock: deps.clock, handOver });
@@ -148,7 +151,8 @@ export class Node {
   /** Resolves when the operations are durable on `copies` nodes, including this one, or when they are rejected. */
   write(operations: readonly Operation[], copies: number, local = false, onApplied?: OnApplied, worksOff = false): Promise<WriteResult> {
     const submit = () => this.#request((ticket) => ({ type: "write", ticket, operations, copies, local, onApplied, worksOff }));
-    return this.reservations.delay(operations, submit) ?? submit();
+    const afterReservations = () => this.reservations.delay(operations, submit) ?? submit();
+    return this.#extensions.delay(operations, afterReservations) ?? afterReservations();
   }
 
   /** Asks all peers which values of the key they hold. */

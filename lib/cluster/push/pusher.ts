@@ -29,8 +29,6 @@ export interface PushPeer {
   readonly isUp: boolean;
   readonly takesDeltas?: boolean;
   readonly instance?: string;
-  /** When the peer last had the same summary as this copy. */
-  readonly agreedMs?: number | undefined;
 }
 
 export interface PusherOptions {

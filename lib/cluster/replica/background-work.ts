@@ -14,7 +14,7 @@ import type { Store } from "../../core/store/store.ts";
 import { damageFound } from "../repair/puller.ts";
 import type { Pusher } from "../push/pusher.ts";
 import type { Sketches } from "../repair/sketches.ts";
-import type { CollectionSweep } from "./collection-sweep.ts";
+import type { CollectionSweep } from "../expiry/collection-sweep.ts";
 
 export interface SweepOptions {
   readonly sweepEveryMs: number;
@@ -52,6 +52,11 @@ export class Sweeper {
 
   get isWanted(): boolean {
     return this.#isBehind && this.#limit > 0;
+  }
+
+  /** The peers have answered the sweep's question. */
+  resume(): void {
+    this.#isBehind = true;
   }
 
   /** Without `mayExpire` it only finishes this node's deletions, which no other node knows of. */
@@ -94,12 +99,13 @@ export class Sweeper {
     const collections = this.#collections.slice(now, limit, this.#mayExpire, slice);
     for (const { key, gone } of collections.entries) this.#pusher.add(key, gone, outputs);
     const siblings = changes.length + collections.entries.length;
-    this.#isBehind = 2 * siblings >= limit || slice.isOver;
+    this.#isBehind = 2 * siblings >= limit || slice.isOver || collections.hasMore;
     if (this.#store.foreignRows.takeHasMore()) this.#isBehind = true;
     this.#counter = this.#store.counter;
-    if (siblings === 0) return [];
+    if (siblings === 0) return collections.questions;
     return [
       ...outputs,
+      ...collections.questions,
       { type: "changed", changes: [...changes, ...collections.changes] },
       { type: "event", event: { kind: "swept", siblings } },
     ];

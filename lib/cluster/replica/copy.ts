@@ -1,12 +1,16 @@
 /** This node's copy of one partition: its store, and the pushes, reads, repairs, expiry and scrubs that work on that store. */
 import type { Context } from "../../core/data/context.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
-import type { Output } from "../../core/interface/output.ts";
+import type { Output, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { RemovalLimits } from "../../core/store/guards.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { CopyMessage, Push } from "../../core/wire/message.ts";
+import { CollectionSweep } from "../expiry/collection-sweep.ts";
+import { Horizons } from "../expiry/horizons.ts";
+import { RemovalProof } from "../expiry/removal-proof.ts";
+import type { Contacts } from "../membership/contacts.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Comparer } from "../repair/comparer.ts";
@@ -16,7 +20,6 @@ import { Postponement, type PostponementOptions } from "../repair/postponement.t
 import { Pusher, type PusherOptions, type PushPeers } from "../push/pusher.ts";
 import { Sketches } from "../repair/sketches.ts";
 import { SketchBuilder, Sweeper, type SweepOptions } from "./background-work.ts";
-import { CollectionSweep } from "./collection-sweep.ts";
 import { isDamageFound } from "./operations.ts";
 import { MergeReports } from "../../core/store/merge-reports.ts";
 import { OwnDotsCheck, receivePush, type PushDeps } from "./peer-entries.ts";
@@ -33,6 +36,7 @@ export interface CopyOptions extends PullerOptions, AnswerOptions, PusherOptions
 export interface CopyDeps {
   readonly self: { readonly instance: string };
   readonly membership: Membership;
+  readonly contacts: Contacts;
   readonly time: TimeExchange;
   readonly options: CopyOptions;
   readonly random: Random;
@@ -46,6 +50,8 @@ export interface CopyPeers extends PushPeers, ReadPeers {
   sources(): readonly ClusterMember[];
   /** Writes reach only some peers directly, so each receiver forwards what was new to it. */
   readonly isSparse: boolean;
+  /** False for a node that is known to have no copy. */
+  mayHold(id: string): boolean;
 }
 
 export class Copy {
@@ -59,6 +65,7 @@ export class Copy {
   readonly pusher: Pusher;
   readonly comparer: Comparer;
   readonly reads: Reads;
+  readonly collectionSweep: CollectionSweep;
   /** The members that have changed this copy since the map was cleared, each with its process at that time. Undefined for a stranger. */
   readonly senders = new Map<ClusterMember | undefined, string | undefined>();
   readonly #instance: string;
@@ -66,6 +73,8 @@ export class Copy {
   readonly #time: TimeExchange;
   readonly #sketchBuilder: SketchBuilder;
   readonly #sweeper: Sweeper;
+  readonly #horizons: Horizons;
+  readonly #proof: RemovalProof;
   readonly #ownDots: OwnDotsCheck;
   readonly #repairs: RepairMessages;
   readonly #reports = new MergeReports((from) => {
@@ -74,7 +83,8 @@ export class Copy {
   });
   readonly #hides: PushDeps["hides"];
 
-  constructor(store: Store, peers: CopyPeers, { self, membership, time, options, random, nextExchange, unswept }: CopyDeps, now: Now) {
+  constructor(store: Store, peers: CopyPeers, deps: CopyDeps, now: Now) {
+    const { self, membership, contacts, time, options, random, nextExchange, unswept } = deps;
     this.store = store;
     this.peers = peers;
     this.#instance = self.instance;
@@ -90,16 +100,11 @@ export class Copy {
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
     this.pusher = new Pusher(store, peers, { ...options, instance: self.instance }, nextExchange);
-    const collections = new CollectionSweep(
-      store,
-      () =>
-        peers.members().flatMap(({ address, agreedMs }) => {
-          const member = membership.find(address);
-          return member === undefined ? [] : { status: member.status, sinceMs: member.sinceMs, agreedMs };
-        }),
-      () => this.puller.activePeer !== undefined,
-    );
-    this.#sweeper = new Sweeper(store, this.pusher, options, collections, unswept);
+    const horizons = new Horizons(contacts, now);
+    this.#horizons = horizons;
+    this.#proof = new RemovalProof({ store, contacts, horizons, peers, nextExchange, timeoutMs: options.copiesTimeoutMs });
+    this.collectionSweep = new CollectionSweep(store, this.#proof, options.pingEveryMs);
+    this.#sweeper = new Sweeper(store, this.pusher, options, this.collectionSweep, unswept);
     this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
     this.freeze = new Freeze(random);
     const { sketches, puller, postponement, comparer, freeze } = this;
@@ -128,7 +133,17 @@ export class Copy {
     this.store.removals.setTime(now.monotonicMs);
     this.store.rotations.setTime(now.monotonicMs);
     const peer = sender ?? this.puller.activePeer ?? "";
-    return this.#ownDots.withRotationEvents(peer, this.catchDamage(now, work));
+    const outputs = this.catchDamage(now, work);
+    for (const output of outputs) if (output.type === "event") this.#onEvent(output.event);
+    return this.#ownDots.withRotationEvents(peer, outputs);
+  }
+
+  /** The peers that are up, and may hold writes that are not on their way here. */
+  peersAhead(now: Now): string[] {
+    const members = this.peers.members().flatMap(({ address }) => this.#membership.find(address) ?? []);
+    return members
+      .filter((member) => member.isUp && member.id !== "" && this.#horizons.lagsBehind(member, now))
+      .map(({ address }) => address);
   }
 
   /** A damaged record aborts only the work that read it. It then triggers a scrub, which quarantines the record. */
@@ -155,9 +170,13 @@ export class Copy {
         return this.#repairs.onRequest(from, message, now);
       case "repair-answer":
         return this.#repairs.onAnswer(from, message, now);
-      case "read-request":
-        return this.reads.answer(message);
+      case "read-request": {
+        const question = message.extras?.removalQuestion;
+        if (question === undefined) return this.reads.answer(message);
+        return this.#proof.answer(message.exchange, question, this.#membership.find(from)?.id, now);
+      }
       case "read-answer": {
+        if (this.#proof.onAnswer(from, message, now)) return this.#afterRemovalAnswer();
         const { outputs, merged } = this.reads.onAnswer(from, message, now, this.isFrozen);
         return [...this.#reports.describe(from, merged), ...outputs];
       }
@@ -168,6 +187,7 @@ export class Copy {
   onCompared(member: ClusterMember, isEqual: boolean, now: Now, seen?: Context): void {
     this.pusher.onCompared(member, isEqual);
     if (isEqual) this.postponement.onVerified(member.address, now);
+    if (isEqual) this.#horizons.onEqual(member);
     this.postponement.onPing(member.address, seen, now);
   }
 
@@ -176,7 +196,13 @@ export class Copy {
     const outputs = [...this.puller.onPeerDown(peer, now), ...this.comparer.onPeerDown(peer, now)];
     this.pusher.onPeerDown(peer);
     this.postponement.reset();
-    return [...outputs, ...this.reads.onPeerFailed(peer)];
+    return [...outputs, ...this.onPeerFailed(peer)];
+  }
+
+  /** A request to the peer will get no answer. */
+  onPeerFailed(peer: string): Output[] {
+    this.#proof.onPeerFailed(peer);
+    return this.reads.onPeerFailed(peer);
   }
 
   /** A slow message is not lost. */
@@ -197,6 +223,8 @@ export class Copy {
   /** The timeouts of pushes, repairs and comparisons. */
   onTick(now: Now): Output[] {
     this.#sketchBuilder.onTick();
+    this.#horizons.onTick(now);
+    this.#proof.onTick(now);
     const { pusher, puller, comparer } = this;
     return [
       ...pusher.onTick(now),
@@ -210,6 +238,7 @@ export class Copy {
   scrubSlice(now: Now): Output[] {
     return this.scrubber.step(now, () => {
       const outputs = this.#repairs.abandon(now);
+      this.#horizons.clear();
       for (const { address, isUp } of this.peers.sources()) if (isUp) this.puller.schedule(address, true, now);
       return [...outputs, ...this.puller.onTick(now)];
     });
@@ -218,6 +247,16 @@ export class Copy {
   /** Finishes interrupted deletions and removes expired values, if a sweep is due. */
   sweep(now: Now): Output[] {
     return this.isFrozen ? [] : this.#sweeper.onTick(this.#time.forRemoving(now), this.#time.mayRemove(now));
+  }
+
+  #afterRemovalAnswer(): Output[] {
+    if (!this.#proof.isWaiting) this.#sweeper.resume();
+    return [];
+  }
+
+  #onEvent(event: ReplicaEvent): void {
+    if (event.kind === "repair-started") this.#horizons.onRepairStarted(this.#membership.find(event.peer));
+    if (event.kind === "repair-ended" && event.receipt.result === "joined") this.#horizons.onRepairJoined();
   }
 
   #onPush(from: string, push: Push, now: Now): Output[] {
@@ -229,6 +268,7 @@ export class Copy {
     const gap = push.extras?.gap;
     const isRepaired = gap !== undefined && this.#reachesSender(from, push) && this.puller.onGap(from, gap, now);
     if (gap !== undefined) outputs.push(...this.puller.onTick(now));
+    if (!accepted || (gap !== undefined && !isRepaired)) this.#horizons.onMissedPush(this.#membership.find(from), now);
     const extras = { instance: this.#instance, ...(isRepaired && { gap }) };
     outputs.push({ type: "reply", message: { kind: "push-ack", exchange, accepted, extras } });
     return outputs;

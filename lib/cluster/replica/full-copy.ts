@@ -84,6 +84,10 @@ export class FullCopy implements Placement {
     return this.data.summary();
   }
 
+  copyOf(): Copy {
+    return this.copy;
+  }
+
   peersHolding(): readonly ClusterMember[] {
     return this.#node.membership.members();
   }
@@ -180,7 +184,7 @@ export class FullCopy implements Placement {
   }
 
   onPeerFailed(peer: string): Output[] {
-    return this.copy.reads.onPeerFailed(peer);
+    return this.copy.onPeerFailed(peer);
   }
 
   onProgress(exchange: number, now: Now): void {
@@ -196,6 +200,7 @@ function allMembers({ membership, members }: PlacementDeps): CopyPeers {
     // A peer without a summary only supports the base protocol.
     readable: () => membership.members().filter(({ isUp, summary }) => isUp && summary !== undefined),
     nodeCount,
+    mayHold: () => true,
     describeNodes: () => `this node knows of ${nodeCount()}`,
     get isSparse() {
       return members.isSparse;

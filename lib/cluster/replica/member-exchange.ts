@@ -9,9 +9,10 @@ import type { ReplicaEvent, Output, UnreachedPeer } from "../../core/interface/o
 import type { Now, Random } from "../../core/ports.ts";
 import type { Extras } from "../../core/wire/extras.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
-import type { SavedMember, Remembered, ClusterGossip, GossipMember, MemberGossip } from "../../core/wire/member-gossip.ts";
+import type { Remembered, ClusterGossip, GossipMember, MemberGossip } from "../../core/wire/member-gossip.ts";
 import { ClusterIdentity, judge, reasonFor } from "../membership/cluster-identity.ts";
 import { ConfiguredAddresses } from "../membership/configured-addresses.ts";
+import { Contacts } from "../membership/contacts.ts";
 import { LivenessGossip } from "../membership/liveness-gossip.ts";
 import { addressOf, isBorrowed, type ClusterMember } from "../membership/member.ts";
 import type { Membership, NodeIds } from "../membership/membership.ts";
@@ -19,7 +20,7 @@ import { neighboursOf, type Neighbours } from "../membership/neighbours.ts";
 import type { GossipView, PingerOptions, Self, DiscoveredNode } from "../membership/pinger.ts";
 import { MemberList } from "../membership/member-list.ts";
 import { RefusedNodes, type RefusedNode } from "../membership/refusals.ts";
-import { restoreMembers, restoreSupport } from "../membership/restore.ts";
+import { changesIn, restoreMembers, restoreSupport, rowToSave } from "../membership/restore.ts";
 import { hasReplaced } from "../membership/wrong-node.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
 
@@ -32,6 +33,8 @@ export interface MemberExchangeOptions {
   readonly joins?: boolean | undefined;
   /** Other nodes are expected from a source other than `peers`, such as a broker. */
   readonly expectsOthers?: boolean | undefined;
+  /** That source has not named its nodes yet. */
+  readonly isDiscovering?: (() => boolean) | undefined;
   /** How many peers to ping when the cluster is too large to ping all (lib/cluster/membership/neighbours.ts). */
   readonly gossipPeers?: number | undefined;
   /** The membership state saved by the previous run. */
@@ -79,6 +82,7 @@ const REJECTION_MS_MIN = 30_000;
 const ALONE_MS = { join: 3_000, peers: 30_000 };
 
 export class MemberExchange implements GossipView {
+  readonly contacts: Contacts;
   readonly #deps: Deps;
   readonly #expectsOthers: boolean;
   readonly #gossipPeers: number | undefined;
@@ -133,6 +137,7 @@ export class MemberExchange implements GossipView {
     this.#configured = new ConfiguredAddresses(pings.peers, deps.membership, remembered?.configured ?? []);
     restoreMembers(deps.membership, this.#memberList.saved, this.#configured, now);
     if (remembered !== undefined) restoreSupport(deps.membership, remembered);
+    this.contacts = new Contacts(deps.membership, this.#memberList, pings.isDiscovering ?? (() => false), now);
   }
 
   get cluster(): { readonly name: string; readonly ids: readonly string[] } {
@@ -200,20 +205,10 @@ export class MemberExchange implements GossipView {
     return this.#memberList.hasLeft;
   }
 
-  /** The state to save for the next start: current peers, joined members and departed members. */
+  /** The state to save for the next start. */
   get remembered(): Remembered {
-    const { membership } = this.#deps;
-    const shouldSave = ({ id, belongs, hasJoined, addresses }: SavedMember) =>
-      belongs !== "here" ||
-      hasJoined ||
-      membership.findNode({ id, instance: "" }) !== undefined ||
-      // A peer that has pinged this node but not answered it yet is known only by its address.
-      addresses.some((address) => membership.find(address)?.id === "");
-    const withSupport = (row: SavedMember): SavedMember => {
-      const { storesMembers, storesStreams, storesGroups } = membership.findNode({ id: row.id, instance: "" }) ?? {};
-      return storesMembers === undefined ? row : { ...row, storesMembers, storesStreams, storesGroups };
-    };
-    const members = this.#memberList.saved.filter(shouldSave).map((row) => this.#configured.withAddress(withSupport(row)));
+    const rows = this.#memberList.saved.map((row) => rowToSave(this.#deps.membership, row, this.contacts.toSave(row.id)));
+    const members = rows.map((row) => this.#configured.withAddress(row));
     this.#configured.update();
     const configured = this.#configured.saved;
     return {
@@ -261,7 +256,7 @@ export class MemberExchange implements GossipView {
   }
 
   onTick(now: Now): Output[] {
-    this.#memberList.onTick(now.wallMs);
+    this.#memberList.onTick();
     this.#refusals.onTick(now.monotonicMs);
     this.#pruneNonMembers();
     // The other nodes would never learn a cluster id generated after leaving, and would reject this node when it returns.
@@ -325,6 +320,11 @@ export class MemberExchange implements GossipView {
     return listed || this.#identity.hasId ? [] : this.#announceIfChanged();
   }
 
+  /** A node that is given data is in contact, also if this node cannot reach it. That is saved before the data leaves. */
+  onContact(id: string, now: Now): Output[] {
+    return this.contacts.onContact(id, now) ? this.#announceIfChanged() : [];
+  }
+
   /** The member has stopped responding to this node. */
   onDown({ id }: ClusterMember, why: string, { monotonicMs }: Now): void {
     if (id !== "" && this.isPinged(id)) this.#liveness.suspect(id, why === "connection refused", monotonicMs);
@@ -356,7 +356,7 @@ export class MemberExchange implements GossipView {
     return extended;
   }
 
-  #extrasOf(output: PingOutput, now: Now): Pick<Extras, "cluster" | "members"> {
+  #extrasOf(output: PingOutput, now: Now): Pick<Extras, "cluster" | "members" | "absences"> {
     const { membership } = this.#deps;
     const incoming = output.type === "reply" ? this.#currentPing : undefined;
     const address = output.type === "send" ? output.to : (incoming?.address ?? "");
@@ -367,9 +367,11 @@ export class MemberExchange implements GossipView {
     const id = incoming?.extras?.id ?? peer?.id ?? "";
     // Copies of one folder that start in the same millisecond have the same hash. Only the list shows them to each other.
     const isTwin = incoming !== undefined && this.#isCurrentMember(id) && this.#memberList.find(id)?.instance !== instance;
+    const absences = isRejected ? undefined : this.contacts.absences;
     return {
       cluster: this.#clusterInfoFor(address, peer, { id, instance }),
       members: isRejected ? { hash: this.#memberList.hash } : this.#memberInfoFor(id, isTwin ? undefined : known, now),
+      ...(absences !== undefined && { absences }),
     };
   }
 
@@ -456,6 +458,7 @@ export class MemberExchange implements GossipView {
     const { version } = this.#memberList;
     this.#memberList.merge(list, now.wallMs);
     if (id !== "") this.#recordReport(id, cluster, members, now);
+    this.contacts.onPing(ping, now);
     const discovered = this.#unmet(list, version);
     const outputs = this.#removeGone(now);
     // Save an id at once when it is replaced or first shared, and the first members, who may adopt it from the reply. After a crash the
@@ -579,16 +582,7 @@ export class MemberExchange implements GossipView {
   }
 
   #announceIfChanged(): Output[] {
-    const { cluster, members, configured } = this.remembered;
-    const state = [
-      JSON.stringify(configured),
-      ...cluster.ids,
-      String(cluster.isAlone),
-      ...members.map(
-        ({ id, version, belongs, storesMembers, storesStreams, storesGroups }) =>
-          `${id},${version},${belongs},${storesMembers},${storesStreams},${storesGroups}`,
-      ),
-    ].join();
+    const state = changesIn(this.remembered);
     if (state === this.#lastAnnounced) return [];
     this.#lastAnnounced = state;
     return [eventOf({ kind: "members-changed" })];

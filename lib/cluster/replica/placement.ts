@@ -98,6 +98,8 @@ export interface Placement extends DataListener {
   repairing(now: Now): RepairProgress | undefined;
   stalledRepairs(now: Now): readonly StalledRepair[];
   summary(): Summary;
+  /** Undefined if this node has no copy of the key's partition. */
+  copyOf(key: EntryKey): Copy | undefined;
   /** The peers that should have the key. */
   peersHolding(key: EntryKey): readonly ClusterMember[];
   /** The peers from which the key can be repaired, best first. */

@@ -100,7 +100,10 @@ export class Replica {
     const voterExtras = () => this.primary?.voterExtras;
     this.#older = new OlderPeers(membership, () => this.placement.copies, voterExtras);
     this.#peers = new PeerPings({ ...shared, voterExtras, older: this.#older, isCompared: peering.isCompared, data: () => this.placement });
-    this.placement = plan.create({ ...shared, time: this.time, pings: this.#peers, unswept: this.unswept, random }, now);
+    this.placement = plan.create(
+      { ...shared, contacts: members.contacts, time: this.time, pings: this.#peers, unswept: this.unswept, random },
+      now,
+    );
     if (primary === undefined) return;
     const { copy } = this;
     const claims = { voters: options.voters, stored: options.remembered, storeClaim: members.saveClaim.bind(members) };
@@ -240,6 +243,7 @@ export class Replica {
         return this.#peers.setReport(input.text, now);
       case "tick":
         this.time.onTick(now);
+        this.members.contacts.onTick(now, this.time.isCertain(now));
         return [...this.#peers.onTick(now), ...this.placement.onTick(now)];
       default:
         return this.placement.onInput(input, now);
@@ -283,7 +287,7 @@ export class Replica {
       case "publish-ack":
         return [];
       default:
-        return this.placement.onMessage(message, sender, now);
+        return [...this.members.onContact(message.extras?.id ?? "", now), ...this.placement.onMessage(message, sender, now)];
     }
   }
 

@@ -45,7 +45,11 @@ export class TimeExchange {
 
   /** Whether it is for this node to remove expired values, and the time is certain enough. */
   mayRemove(now: Now): boolean {
-    return this.#decides(now) && this.#time?.mayRemove(now.monotonicMs) !== false;
+    return this.#decides(now) && this.isCertain(now);
+  }
+
+  isCertain({ monotonicMs }: Now): boolean {
+    return this.#time?.mayRemove(monotonicMs) !== false;
   }
 
   /**

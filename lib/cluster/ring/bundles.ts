@@ -84,12 +84,13 @@ export class Bundles {
       const copy = isOwnRing ? this.#copies.get(partition) : undefined;
       const state = copy && this.#copies.stateOf(copy);
       // A read must not count a copy that lacks data, or that misses new writes.
-      if (message === undefined || copy === undefined || (message.kind === "read-request" && state !== "ready")) {
+      const isRead = message?.kind === "read-request" && message.extras?.removalQuestion === undefined;
+      if (message === undefined || copy === undefined || (isRead && state !== "ready")) {
         parts.push({ partition, message: message?.kind === "push" ? refusalOf(message) : undefined });
         continue;
       }
       // A client of another node may be waiting for these.
-      if (message.kind === "push" || message.kind === "read-request") this.#copies.stores.clientRequests++;
+      if (message.kind === "push" || isRead) this.#copies.stores.clientRequests++;
       for (const output of this.#copies.run(copy, now, () => copy.onMessage(message, from, now), from)) {
         if (output.type !== "reply") outputs.push(output);
         else parts.push({ partition, message: output.message as CopyMessage, isComplete: isComplete(state) });
@@ -110,7 +111,7 @@ export class Bundles {
       const work = (): Output[] => {
         if (message !== undefined) return copy.onMessage(message, from, now);
         // The peer has no such copy. Waiting for a timeout would hold up the repairs of all other partitions.
-        return isForRepair ? copy.puller.onPeerDown(from, now) : copy.reads.onPeerFailed(from);
+        return isForRepair ? copy.puller.onPeerDown(from, now) : copy.onPeerFailed(from);
       };
       return this.#copies.run(copy, now, work, from);
     });

@@ -14,8 +14,6 @@ import { Copy, type CopyDeps, type CopyPeers } from "../replica/copy.ts";
 class PushTarget implements PushPeer {
   readonly member: ClusterMember;
   readonly address: string;
-  /** When its copy last had the same fingerprint as this node's. */
-  agreedMs: number | undefined;
 
   constructor(member: ClusterMember) {
     this.member = member;
@@ -42,6 +40,12 @@ class PartitionPeers implements CopyPeers {
   /** The peers whose copies are ready. */
   ready: readonly ClusterMember[] = [];
   holders = 1;
+  /** The ids of the nodes that have no assignment, and have reported no copy. Any other node may be a former holder. */
+  outsiders: ReadonlySet<string> = new Set();
+
+  mayHold(id: string): boolean {
+    return !this.outsiders.has(id);
+  }
 
   members(): readonly PushTarget[] {
     return this.open;
@@ -82,12 +86,6 @@ export class RingCopy extends Copy {
     const before = this.peers.open;
     for (const { member } of before) if (!members.includes(member)) this.pusher.onPeerDown(member.address);
     this.peers.open = members.map((member) => before.find((target) => target.member === member) ?? new PushTarget(member));
-  }
-
-  /** The member's copy has the same fingerprint. */
-  onEqual(member: ClusterMember, { monotonicMs }: Now): void {
-    this.puller.onEqual(member.address);
-    for (const target of this.peers.open) if (target.member === member) target.agreedMs = monotonicMs;
   }
 
   /** Equal on two copies that have nothing to repair. */

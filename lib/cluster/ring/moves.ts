@@ -35,8 +35,8 @@ export class Moves {
     this.#self = self;
   }
 
-  /** `live`: the peers of this ring that are up. */
-  apply(table: Table, live: readonly RingPeer[], now: Now): Output[] {
+  /** `known`: the peers of this ring. `live`: those that are up. */
+  apply(table: Table, live: readonly RingPeer[], known: readonly RingPeer[], now: Now): Output[] {
     const copies = this.#copies;
     if (table !== this.#table) for (const copy of copies.all) this.#thaw(copy);
     this.#table = table;
@@ -47,7 +47,7 @@ export class Moves {
       const copy = copies.get(partition);
       if (copy === undefined) continue;
       if (isAssigned && copies.stateOf(copy) === "closed") copies.setState(copy, "ready");
-      this.#follow(copy, table, live, now);
+      this.#follow(copy, table, live, known, now);
       if (!isAssigned) outputs.push(...this.#handOff(copy, table, live, now));
     }
     return outputs;
@@ -114,7 +114,7 @@ export class Moves {
   }
 
   /** The holder's side: updates the copy's peers, and schedules the repairs that fill it or that a source waits for. */
-  #follow(copy: RingCopy, table: Table, live: readonly RingPeer[], now: Now): void {
+  #follow(copy: RingCopy, table: Table, live: readonly RingPeer[], known: readonly RingPeer[], now: Now): void {
     const { partition, peers, puller } = copy;
     const state = this.#copies.stateOf(copy);
     const isAssigned = isHolder(table, partition, this.#self.id);
@@ -123,6 +123,8 @@ export class Moves {
     copy.setPushTargets(open);
     peers.ready = ready.map(({ member }) => member);
     peers.holders = table.holders[partition]!.length;
+    const hasCopy = ({ copies }: RingPeer) => (copies[partition]?.state ?? "dropping") !== "dropping";
+    peers.outsiders = new Set(known.filter((peer) => !hasCopy(peer) && !isHolder(table, partition, peer.id)).map(({ id }) => id));
     for (const { member, copies, report } of live) {
       const theirs = copies[partition];
       const mayVouch = isAssigned && state === "ready" && this.#layout.hasSameTable(report.layout);

@@ -73,7 +73,7 @@ export class Repairs {
       copy.differsSinceMs.delete(address);
       const isEqual = theirs.tag === copy.fingerprint;
       copy.onCompared(member, isEqual, now);
-      if (isEqual) copy.onEqual(member, now);
+      if (isEqual) copy.puller.onEqual(address);
       else {
         differs = true;
         const isLasting = monotonicMs - sinceMs >= this.#options.pingEveryMs / 2 && !copy.postponement.explains(address, now);

@@ -154,7 +154,7 @@ export class Ring implements Placement {
   }
 
   onPeerFailed(peer: string, now: Now): Output[] {
-    return this.#parts.copies.runEach(now, (copy) => copy.reads.onPeerFailed(peer));
+    return this.#parts.copies.runEach(now, (copy) => copy.onPeerFailed(peer));
   }
 
   onProgress(exchange: number, now: Now): void {
@@ -187,6 +187,10 @@ export class Ring implements Placement {
   /** The peers that serve the partition now, best first. */
   serversOf(partition: Partition): ClusterMember[] {
     return rankServers(this.table, this.#reconciler.live, partition);
+  }
+
+  copyOf(key: EntryKey): RingCopy | undefined {
+    return this.#parts.copies.get(this.stores.partitionOf(key));
   }
 
   peersServing(key: EntryKey): ClusterMember[] {

@@ -76,6 +76,19 @@ export function endedIn(siblings: Siblings): Dot[] {
   return siblings.map(({ dot }) => dot).filter((dot) => !lasting.has(dot));
 }
 
+/** When the oldest generation was created; 0 if that is unknown. */
+export function createdMsOf(siblings: Siblings): number {
+  return siblings.length === 0 ? 0 : Math.min(...siblings.map((sibling) => creationOf(termOf(sibling)).ms));
+}
+
+/** Whether two nodes' values of the entry may belong to one generation. */
+export function sharesGeneration(mine: Siblings, theirs: Siblings): boolean {
+  const generations = mine.map((sibling) => termOf(sibling).generation);
+  return theirs
+    .map(termOf)
+    .some(({ generation }) => generation === undefined || generations.some((own) => (own ?? generation) === generation));
+}
+
 /** The winning value of each generation, the latest deadline first. */
 function winnersIn(siblings: Siblings): Term[] {
   const terms = siblings.map(termOf).sort((a, b) => b.version - a.version || byDeadline(a, b));

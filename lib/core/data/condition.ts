@@ -30,11 +30,16 @@ const writer = new ByteWriter();
  * each write. Hashing dots instead of content also detects a value that was replaced and then restored (the ABA problem).
  */
 export function tagOf(digestKey: DigestKey, key: EntryKey, dots: readonly Dot[]): string {
+  return Buffer.from(hashOfDots(digestKey, key, dots), "latin1").toString("base64url");
+}
+
+/** Eight bytes, one per character. */
+export function hashOfDots(digestKey: DigestKey, key: EntryKey, dots: readonly Dot[]): string {
   writer.reset();
   // Domain separation: the prefix keeps a tag distinct from a token's seal (token.ts).
   writer.fixedChars(`tag ${key.length} ${key}`);
   for (const dot of dots) writeDot(writer, dot);
-  return Buffer.from(shortHash(digestKey, writer.view()), "latin1").toString("base64url");
+  return shortHash(digestKey, writer.view());
 }
 
 /** The dots from which the tag of these values is computed. */

@@ -6,7 +6,7 @@
  *
  * The record stores this metadata as readable text after the writer's name. 0.1.0 treats it as part of the name and preserves it.
  */
-import { COUNTER_MAX, formatDot, incarnationIn, type Dot } from "./dot.ts";
+import { COUNTER_MAX, formatDot, incarnationIn, sameDot, type Dot } from "./dot.ts";
 
 export interface Touched {
   /** The original write. */
@@ -15,6 +15,16 @@ export interface Touched {
   readonly by: string;
   /** The first copy, or the original, that had an expiry. A node that has not seen it cannot have removed the value as expired. */
   readonly expiringSince: Dot | undefined;
+}
+
+/**
+ * The dots that first gave these values a TTL, if they were written without one. A node that learns of their expiry must learn these too,
+ * or it would take a later extension for the copy of a deleted value.
+ */
+export function firstDeadlinesOf(expired: readonly { readonly touched?: Touched | undefined }[]): Dot[] {
+  return expired.flatMap(({ touched }) =>
+    touched?.expiringSince === undefined || sameDot(touched.expiringSince, touched.original) ? [] : touched.expiringSince,
+  );
 }
 
 /** The text that the record stores in the writer field. */

@@ -51,20 +51,28 @@ export class ForeignRows {
     this.#cursors.clear();
   }
 
-  /** Visits the next rows of the index with this prefix. If `visit` returns false, it stops, and the next call starts at that row. */
-  take(prefix: string, end: StorageKey, limit: number, visit: (row: StoragePage["rows"][number]) => boolean): void {
-    if (!this.#isActive || limit <= 0) return;
+  restart(prefix: string): void {
+    this.#cursors.delete(prefix);
+  }
+
+  /**
+   * Visits the next rows of the index with this prefix. If `visit` returns false, it stops, and the next call starts at that row. Returns
+   * true if no row is left.
+   */
+  take(prefix: string, end: StorageKey, limit: number, visit: (row: StoragePage["rows"][number]) => boolean): boolean {
+    if (!this.#isActive || limit <= 0) return !this.#isActive;
     const from = this.#cursors.get(prefix) ?? prefix;
-    if (from >= end) return;
+    if (from >= end) return true;
     const { rows, more } = this.#reader.range(from, end, limit);
     this.#hasMore ||= more;
     // The values may be views of the storage engine's memory, and `visit` uses the storage.
     const copies = rows.map(({ key, value }) => ({ key, value: Buffer.from(value) }));
     for (const row of copies) {
-      if (!visit(row)) return;
+      if (!visit(row)) return false;
       this.#cursors.set(prefix, `${row.key}\0`);
     }
     if (!more) this.#cursors.set(prefix, end);
+    return !more;
   }
 
   /** Whether rows were left unvisited since the last call. */

@@ -29,7 +29,8 @@ import { dotOfKey, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { DuplicateCount } from "./duplicates.ts";
 import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
-import { dotsOf, holds, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
+import { dotsOf, holds, isExpired, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
+import { firstDeadlinesOf } from "../data/touched.ts";
 import { dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
 import { History } from "../history/history.ts";
 import { invariant } from "../history/invariant.ts";
@@ -223,8 +224,16 @@ export class Store {
     const dot = this.#issueDot(key, observed, nowMs);
     const record = this.#apply(key, before, siblings, [dot]);
     this.recentDeletions.add(dot, key);
+    const firstDeadlines = this.#noteExpiry(key, before, siblings, nowMs);
     if (!isReplaced) this.touches.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
-    return { key, before, after: siblings, dot, entry: { key, record, gone: [...observed, dot] } };
+    return { key, before, after: siblings, dot, entry: { key, record, gone: [...observed, ...firstDeadlines, dot] } };
+  }
+
+  #noteExpiry(key: EntryKey, before: Siblings, after: Siblings, nowMs: number): readonly Dot[] {
+    if (after.length > 0 || before.every(({ touched }) => touched === undefined)) return [];
+    const dots = firstDeadlinesOf(before.filter((sibling) => isExpired(sibling, nowMs)));
+    for (const dot of dots) this.recentDeletions.add(dot, key);
+    return dots;
   }
 
   /**
@@ -247,6 +256,7 @@ export class Store {
     for (const sibling of theirs) this.#see(sibling.dot);
     const unseen = entry.gone.filter((dot) => this.#see(dot));
     for (const dot of unseen) this.recentDeletions.add(dot, entry.key);
+    this.#noteExpiry(entry.key, before, after, nowMs);
     if (unseen.length > 0 && before.some((sibling) => holds(after, sibling))) this.removals.onOvertaken(entry.key);
     const isSame = sameSiblings(before, after);
     const outcome = { key: entry.key, before, after: isSame ? before : after, theirs, farAhead, arrived: undefined };
@@ -355,9 +365,9 @@ export class Store {
         if (slice?.isOver === true) return false;
         const key = keyOfRow(row.value);
         const dot = dotOfKey(dotAtEnd(row.key));
-        const isExpired = read(key).some((sibling) => sameDot(sibling.dot, dot) && sibling.expiresAtMs <= expiredBeforeMs);
-        if (isExpired && isKept?.(key) === true) return false;
-        if (isExpired) changes.push(this.remove(key, [dot], nowMs)!);
+        const isDue = read(key).some((sibling) => sameDot(sibling.dot, dot) && sibling.expiresAtMs <= expiredBeforeMs);
+        if (isDue && isKept?.(key) === true) return false;
+        if (isDue) changes.push(this.remove(key, [dot], nowMs)!);
         return true;
       });
     } catch (error) {

@@ -17,6 +17,8 @@ import { decodeMark, encodeMark, type Mark } from "../rows/mark.ts";
 import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
 import type { PrimaryOptions } from "../interface/primary.ts";
 import { readDotsPage, readDotsRequest, writeDotsPage, writeDotsRequest, type DotsPage, type DotsRequest } from "./dots-page.ts";
+import { readAbsences, readQuestion, readRemovalAnswer, writeAbsences, writeQuestion, writeRemovalAnswer } from "./expiry-proof.ts";
+import type { Absences, RemovalAnswer, RemovalQuestion } from "./expiry-proof.ts";
 import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Claim } from "./heartbeat.ts";
 import { decodeMemberEntries, encodeMemberEntries, type MemberEntries } from "./member-entries.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
@@ -116,6 +118,12 @@ export interface Extras {
   readonly membersAfter?: EntryKey | undefined;
   /** In its answer. */
   readonly memberEntries?: MemberEntries | undefined;
+  /** In a read-request: ignore its key, and say what the receiver holds of these expired collections. */
+  readonly removalQuestion?: RemovalQuestion | undefined;
+  /** In its answer. */
+  readonly removalAnswer?: RemovalAnswer | undefined;
+  /** In a ping, unless the sender reaches all members (lib/cluster/membership/contacts.ts). */
+  readonly absences?: Absences | undefined;
 }
 
 /** What a node with voters says about itself. */
@@ -163,6 +171,9 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   memberSum: { number: 19, write: (writer, sum) => writer.fixedChars(sum), read: (reader) => reader.fixedChars(16) },
   membersAfter: { number: 110, write: (writer, key) => writer.fixedChars(key), read: (reader) => reader.fixedChars(reader.left) },
   memberEntries: { number: 111, write: encodeMemberEntries, read: decodeMemberEntries },
+  removalQuestion: { number: 114, write: writeQuestion, read: readQuestion },
+  removalAnswer: { number: 115, write: writeRemovalAnswer, read: readRemovalAnswer },
+  absences: { number: 116, write: writeAbsences, read: readAbsences },
   storesStreams: { number: 20, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   storesGroups: { number: 21, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   readsTokenHashes: { number: 22, write: (writer, reads) => writer.uint8(reads ? 1 : 0), read: (reader) => reader.uint8() === 1 },

@@ -79,6 +79,10 @@ export interface SavedMember extends GossipMember {
   readonly storesMembers?: boolean | undefined;
   readonly storesStreams?: boolean | undefined;
   readonly storesGroups?: boolean | undefined;
+  /** When it last was in contact with any member, if that is long ago (lib/cluster/membership/contacts.ts). */
+  readonly contactMs?: number | undefined;
+  /** This node has stopped pinging it, because it was silent for long. It may still return with data. */
+  readonly isDormant?: boolean | undefined;
 }
 
 export interface SavedCluster {
@@ -203,7 +207,8 @@ export function decodeRemembered(text: string): Remembered | undefined {
   try {
     const { cluster, members, configured, term, primary } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
-      const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers, storesStreams, storesGroups } = row;
+      const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers, storesStreams, storesGroups, contactMs, isDormant } =
+        row;
       const isValid =
         typeof name === "string" && Number.isSafeInteger(version) && MEMBERSHIP_STATES.includes(belongs) && Number.isFinite(goneMs);
       if (!isValid || !addresses.every((address) => typeof address === "string")) throw malformed("an invalid member");
@@ -219,6 +224,8 @@ export function decodeRemembered(text: string): Remembered | undefined {
         ...(typeof storesMembers === "boolean" && { storesMembers }),
         ...(storesStreams === true && { storesStreams }),
         ...(storesGroups === true && { storesGroups }),
+        ...(Number.isSafeInteger(contactMs) && contactMs! >= 0 && { contactMs }),
+        ...(isDormant === true && { isDormant }),
       };
     });
     const ids = cluster.ids.slice(0, CLUSTER_IDS_MAX).map(charsOf);

@@ -5,6 +5,9 @@
 import type { NodeStatus } from "../../core/interface/kv.ts";
 import type { RepairReceipt, UnreachedPeer } from "../../core/interface/output.ts";
 import type { Store } from "../../core/store/store.ts";
+import type { HeldFor } from "../../cluster/expiry/collection-sweep.ts";
+import { UNDISCOVERED } from "../../cluster/membership/contacts.ts";
+import { FORGET_AFTER_MS } from "../../cluster/membership/membership.ts";
 import type { ClusterMember } from "../../cluster/membership/member.ts";
 import type { MemberExchange } from "../../cluster/replica/member-exchange.ts";
 import { isDownAsTooOld } from "../../cluster/replica/older-peers.ts";
@@ -37,6 +40,19 @@ export function attentionOfOlder(members: readonly ClusterMember[], stores: read
       ? `${currentAddress} runs version 0.2.0 or older, and this cluster has collections. ${advice}`
       : [];
   });
+}
+
+/** Reports the nodes for which expired collections have waited for longer than a restart takes. */
+export function attentionOfHeld(held: readonly HeldFor[], nowMs: number): string[] {
+  return held
+    .filter(({ contactMs }) => nowMs - contactMs > FORGET_AFTER_MS)
+    .map(({ name, count }) => {
+      const collections = count === 1 ? "1 expired collection" : `${count} expired collections`;
+      const problem = `This node keeps ${collections} on its disk, because ${name} is away and may have extended a TTL.`;
+      return name === UNDISCOVERED
+        ? `${problem} Start the broker.`
+        : `${problem} Start it, or if it is gone for good, run: concord forget ${name}`;
+    });
 }
 
 export function refusedText({ peer, why }: { readonly peer: string; readonly why: string }): string {

@@ -8,6 +8,7 @@ import { LATENCY_BOUNDS_S, type RouteMeter } from "../../net/listener/meter.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { BrokerLink } from "../../net/mqtt/link.ts";
 import type { GrpcEndpoint } from "../../api/grpc/handler.ts";
+import { heldIn } from "../../cluster/expiry/collection-sweep.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { KvStores } from "../../cluster/kv/kv-stores.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -188,6 +189,13 @@ function peerMetrics({ node, clock }: MetricsDeps): Family[] {
     perPeer("concord_peer_clock_offset_seconds", "Offset of the peer's clock from the cluster time; positive if it is ahead.", (member) =>
       secondsOf(node.replica.time.clockAheadMs(member)),
     ),
+    {
+      kind: "gauge",
+      name: "concord_expired_collections_held",
+      help: "Expired collections that stay on the disk, because this node may have extended their TTL.",
+      labels: ["node"],
+      read: () => heldIn(node.replica.placement.copies).map(({ name, count }) => ({ labels: { node: name }, value: count })),
+    },
     perPeer("concord_peer_round_trip_seconds", "Round-trip time of the last ping.", ({ roundTripMs }) => secondsOf(roundTripMs)),
   ];
 }

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import type { CommandRunner } from "../../api/commands/runner.ts";
 import type { RejectedRequest } from "../../api/http/app.ts";
 import { REDIS_CLIENTS_MAX } from "../../api/redis/server.ts";
+import { heldIn } from "../../cluster/expiry/collection-sweep.ts";
 import type { NodeKv } from "../../cluster/kv/kv.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Log } from "../../core/ports.ts";
@@ -14,7 +15,7 @@ import type { NodeTime } from "../node-time.ts";
 import { primarySettingsOf, type NodeOptions } from "../options.ts";
 import type { NodeParts } from "../parts.ts";
 import { createAbout, requestsOf } from "./about.ts";
-import { aloneText, attentionOf, attentionOfMembers, attentionOfOlder, SEE_STATUS } from "./attention.ts";
+import { aloneText, attentionOf, attentionOfHeld, attentionOfMembers, attentionOfOlder, SEE_STATUS } from "./attention.ts";
 import { createCluster } from "./cluster.ts";
 import { createConflictCount } from "./conflicts.ts";
 import { EventCounters } from "./counters.ts";
@@ -72,6 +73,7 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
     ...attentionOf(kv.status()),
     ...attentionOfMembers(replica.members, hasVoters),
     ...attentionOfOlder(replica.membership.members(), kv.stores.all()),
+    ...attentionOfHeld(heldIn(replica.placement.copies), deps.time.clock.now().wallMs),
     ...parts.attention(),
   ];
   const others = () => ({

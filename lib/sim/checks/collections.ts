@@ -18,6 +18,7 @@ import type { Operation } from "../../cluster/replica/replica.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world/world.ts";
 import { holdersOf, isOfExpiringCollection, type Machine } from "./expiring-collections.ts";
+import { isSliding } from "./sliding-ttls.ts";
 import { isOfStream } from "./stream-records.ts";
 
 const KEY = "members/scores";
@@ -29,7 +30,7 @@ export function hasCollections({ seed }: Plan): boolean {
 }
 
 export function isOfCollection(key: EntryKey): boolean {
-  return ownerOf(key) === KEY || isOfExpiringCollection(key) || isOfStream(key);
+  return ownerOf(key) === KEY || isOfExpiringCollection(key) || isOfStream(key) || isSliding(key);
 }
 
 export function scheduleCollectionClients(world: World, machines: readonly Machine[]): void {

@@ -82,7 +82,7 @@ export class Lifetimes {
   issue(node: string, { expiresAtMs }: Sibling, nowMs: number): void {
     if (expiresAtMs === 0 || this.#lost.has(node)) return;
     const ttlMs = expiresAtMs - nowMs;
-    this.#lifetimes.set(expiresAtMs, { endsMs: this.#world.events.nowMs + ttlMs, ttlMs });
+    this.#lifetimes.set(expiresAtMs, { endsMs: this.#world.events.trueMs + ttlMs, ttlMs });
   }
 
   checkSwept(node: string, sibling: Sibling): void {
@@ -97,7 +97,7 @@ export class Lifetimes {
   #check(node: string, sibling: Sibling, check: "removed-too-soon" | "hidden-too-soon" | "shown-too-long"): void {
     const lifetime = this.#lifetimes.get(sibling.expiresAtMs);
     if (lifetime === undefined || this.#isUnknowable) return;
-    const leftMs = lifetime.endsMs - this.#world.events.nowMs;
+    const leftMs = lifetime.endsMs - this.#world.events.trueMs;
     const wrongMs = check === "shown-too-long" ? -leftMs : leftMs;
     this.#world.coverage.count(check === "shown-too-long" ? "lived" : "ended");
     if (wrongMs > this.#errorMs + ERROR_SHARE * lifetime.ttlMs)

@@ -10,6 +10,7 @@ import { generateMerging } from "./merging.ts";
 import { generateSessions, isSessions } from "./sessions.ts";
 import { generateFaults } from "./faults.ts";
 import { generateLeaves, hasLeaves } from "./leaves.ts";
+import { hasLongAbsence, LOSSLESS_FAULTS, LOSSLESS_RING_FAULTS, withLongAbsence } from "./long-absence.ts";
 import { generateFailures } from "./primary.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
 import { isUsedSeed, withUsedStore } from "./used-store.ts";
@@ -32,7 +33,12 @@ export interface PlanLimits {
 
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   // Seven is prime to the periods of the other special seeds, so each kind sometimes keeps its idle end.
-  const plan = { ...generateYoungPlan(seed, limits), endsEarly: seed >= 100 && seed % 7 !== 0 };
+  const endsEarly = seed >= 100 && seed % 7 !== 0;
+  if (hasLongAbsence(seed) && limits.faults === undefined) {
+    const faults = limits.ring === true || limits.ring === "zones" ? LOSSLESS_RING_FAULTS : LOSSLESS_FAULTS;
+    return withLongAbsence({ ...generateYoungPlan(seed, { ...limits, faults }), endsEarly });
+  }
+  const plan = { ...generateYoungPlan(seed, limits), endsEarly };
   return isUsedSeed(seed) && limits.operations === undefined ? withUsedStore(plan) : plan;
 }
 

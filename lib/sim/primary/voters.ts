@@ -89,8 +89,8 @@ export class VoterChecks {
   }
 
   #checkPrimary(replica: Replica): void {
-    const { nowMs } = this.#world.events;
-    const sure = this.#machines.filter(({ isRunning, running }) => isRunning && running!.node.replica.primary!.isSure(nowMs));
+    const { trueMs } = this.#world.events;
+    const sure = this.#machines.filter(({ isRunning, running }) => isRunning && running!.node.replica.primary!.isSure(trueMs));
     if (sure.length > 1) this.#world.fail("two-primaries", `${sure.map(({ name }) => name).join(" and ")} may both answer`);
     if (!replica.store.context.covers(this.#shown))
       this.#world.fail("acknowledged-lost", `${replica.self.name} may answer without a write that a client knows of`);

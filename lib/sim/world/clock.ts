@@ -37,12 +37,12 @@ export class MachineClock implements Clock {
   }
 
   now(): Now {
-    return { wallMs: EPOCH_MS + this.#events.nowMs + this.#offsetMs, monotonicMs: this.#events.nowMs };
+    return { wallMs: EPOCH_MS + this.#events.trueMs + this.#offsetMs, monotonicMs: this.#events.trueMs };
   }
 
   /** Creates the clock for one process lifetime. `started` receives true if the only time source is a wrong wall clock. */
   startTime(isEmpty: boolean, started?: (isLost: boolean) => void): NodeClock {
-    const boot = (): BootReading => ({ id: `boot ${this.#boot}`, uptimeMs: this.#events.nowMs, countedMs: this.#events.nowMs });
+    const boot = (): BootReading => ({ id: `boot ${this.#boot}`, uptimeMs: this.#events.trueMs, countedMs: this.#events.trueMs });
     const saved = this.#saved === undefined ? undefined : decodeSavedTime(this.#saved);
     const time = new ClusterTime({ now: this.now(), boot, saved, stampMs: 0, isEmpty });
     started?.(time.isGuessed && this.#offsetMs !== 0);
@@ -50,7 +50,7 @@ export class MachineClock implements Clock {
   }
 
   keep(time: ClusterTime): void {
-    const saved = time.takeTimeToSave(this.#events.nowMs);
+    const saved = time.takeTimeToSave(this.#events.trueMs);
     if (saved !== undefined) this.#saved = encodeSavedTime(saved);
   }
 }

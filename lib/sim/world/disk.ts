@@ -50,8 +50,6 @@ interface Pending {
 
 export type DiskState = "well" | "failed" | "full";
 
-const LARGE_BYTES = 1024 * 1024;
-
 export class Disk {
   readonly #deps: DiskDeps;
   #rows = new Map<StorageKey, Uint8Array>();
@@ -74,6 +72,8 @@ export class Disk {
   state: DiskState = "well";
   /** Until then it has no space for a value of the largest size. The small values of the simulated clients still fit. */
   fullUntilMs = 0;
+  /** A full disk refuses values from this size on. */
+  refusedBytes = 1024 * 1024;
   /** With more undo rows than this, it has no space for any value. */
   undoRowsMax = Infinity;
   /** For a failing disk: whether the failed batch is nevertheless stored. */
@@ -278,7 +278,7 @@ export class Disk {
       // Only the removal of undo rows makes `pendingBytes` negative.
       hasSpace: (bytes, pendingBytes = 0) =>
         (!this.isOverSize || pendingBytes < 0) &&
-        (bytes + Math.max(0, pendingBytes) < LARGE_BYTES || this.#deps.nowMs() >= this.fullUntilMs),
+        (bytes + Math.max(0, pendingBytes) < this.refusedBytes || this.#deps.nowMs() >= this.fullUntilMs),
       write: (batch) =>
         new Promise((resolve, reject) => {
           if (generation !== this.#generation) return;

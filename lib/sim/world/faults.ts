@@ -47,6 +47,7 @@ export class Faults {
       this.#armed.add(fault);
       return;
     }
+    if (fault.kind === "leap") return events.leap(fault.byMs);
     if (fault.kind === "zone-outage") return this.#failZone(fault);
     if (!("node" in fault)) {
       this.#network.begin(fault);

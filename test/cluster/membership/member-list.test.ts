@@ -62,14 +62,13 @@ test("a member that has left stays out until it restarts", (t) => {
   t.is(has(a, "b"), "here");
 });
 
-test("the row of a departed member is dropped after a month", (t) => {
+test("the row of a forgotten member outlasts those of any number of replaced ones, of which the oldest are dropped", (t) => {
   const [a, b] = [memberListOf("a"), memberListOf("b")];
   a.merge(b.list(), 2);
   a.forget("b       ", "forgotten", 1_000);
-  a.onTick(1_000 + 29 * 86_400_000);
-  t.is(has(a, "b"), "forgotten");
-  a.onTick(1_001 + 30 * 86_400_000);
-  t.is(has(a, "b"), undefined);
+  for (let at = 0; at < 600; at++) a.merge([{ ...memberListOf(`r${at}`).list()[0]!, belongs: "replaced" }], 2_000 + at);
+  a.onTick();
+  t.deepEqual([has(a, "b"), has(a, "r88"), has(a, "r89"), a.saved.length], ["forgotten", undefined, "replaced", 512]);
 });
 
 test("the saved list can be read back, and invalid contents are ignored", (t) => {

@@ -93,11 +93,14 @@ export class CommandNodes {
     }
   }
 
-  /** Lets time pass. Each node then removes what has expired. */
+  /** Lets time pass. Each node then removes expired values, and after an hour also collections: the absent peer then counts as no node. */
   async wait(ms: number): Promise<void> {
     this.#noteMembers();
     this.clock.advance(ms);
-    for (const { node } of this.nodes) node.tick();
+    for (const { node } of this.nodes) {
+      for (const member of node.replica.membership.members()) member.wasMet = ms >= 3_600_000;
+      node.tick();
+    }
     await flushMicrotasks();
   }
 

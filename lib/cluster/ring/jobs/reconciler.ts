@@ -71,7 +71,7 @@ export class Reconciler {
     this.live = peers.live.filter(({ report }) => layout.isSameRing(report));
     if (layout.table !== undefined) {
       this.edit(editor.next(layout.table, layout.copies, wasLeaving, now));
-      outputs.push(...moves.apply(layout.table, this.live, now));
+      outputs.push(...moves.apply(layout.table, this.live, peers.known, now));
     }
     outputs.push(...leave.check(layout.table, this.live, now));
 

@@ -1,0 +1,250 @@
+/**
+ * Background work on collections: finishing deletions that a restart has interrupted, removing expired collections, and removing a deadline
+ * or removal marks whose members are gone.
+ *
+ * An expired collection is hidden at once, but removed only on proof (removal-proof.ts). The sweep collects a batch of keys, asks the peers,
+ * and removes what is proven. The rest is held: the cursors pass over it, and start again after a pause.
+ */
+import { createdMsOf } from "../../core/collections/deadline.ts";
+import { deadlineKey } from "../../core/collections/entries.ts";
+import { scoreChars, SCORE_BYTES } from "../../core/collections/ids.ts";
+import { CLEARING, DUE, LEFTOVER } from "../../core/collections/rows.ts";
+import type { KeyState } from "../../core/collections/state.ts";
+import { CollectionWriter, pendingState, type ChangedEntry } from "../../core/collections/writer.ts";
+import { prefixEnd, type EntryKey } from "../../core/data/layout.ts";
+import { membersPrefix } from "../../core/data/reserved-keys.ts";
+import type { Output } from "../../core/interface/output.ts";
+import type { Slice } from "../../core/pace.ts";
+import type { Now, StorageKey } from "../../core/ports.ts";
+import type { Changed } from "../../core/store/change.ts";
+import { SWEEP_FOREIGN_AFTER_MS } from "../../core/store/expiry.ts";
+import type { Store } from "../../core/store/store.ts";
+import { QUESTION_KEYS_MAX, type HolderTimes } from "../../core/wire/expiry-proof.ts";
+import { TIME_ERROR_MS } from "./horizons.ts";
+import { whoMayHold, type Lifetime, type RemovalProof } from "./removal-proof.ts";
+
+/** A question takes about a second on a link of 256 kbit/s. */
+const BATCH_BYTES = 32 * 1024;
+
+/** The peers' answers prove nothing about later deadlines. */
+const ASKED_AFTER_MS = TIME_ERROR_MS + 1_000;
+
+/** Batches that are not full are half a ping interval apart, within these limits. */
+const ROUND_EVERY_MS = { max: 20_000, perHolder: 100 };
+
+/** Reading a row takes about 30 µs, so reading the held ones again takes under 1 % of a core. */
+const PAUSE_MS_PER_ROW = 4;
+
+export interface SweptCollections {
+  readonly entries: ChangedEntry[];
+  readonly changes: (Changed & { readonly isExpiry: true })[];
+  readonly questions: Output[];
+  /** The next slice has work to do. */
+  hasMore: boolean;
+}
+
+/** The expired collections that wait for one node. */
+export interface HeldFor extends Pick<HolderTimes, "id" | "name" | "contactMs"> {
+  readonly count: number;
+}
+
+/** One reading of the indexes from their start. At their end it goes on with the rows that become due. */
+class Pass {
+  /** The first unvisited row of each index. */
+  readonly cursors = { [DUE]: DUE, [LEFTOVER]: LEFTOVER };
+  readonly heldFor = new Map<string, HeldFor>();
+  /** Those that it has passed over, and that the next pass must read again. */
+  rows = 0;
+  hasHeld = false;
+  hasAsked = false;
+  /** It has held a row that only a primary visits so early (core/store/expiry.ts). */
+  hasHeldForeign = false;
+  /** When it first reached the end, and after how many rows. */
+  ended: { readonly atMs: number; readonly rows: number } | undefined;
+}
+
+export class CollectionSweep {
+  readonly #store: Store;
+  readonly #proof: RemovalProof;
+  readonly #pingEveryMs: number;
+  #pass = new Pass();
+  /** As of the last pass that has reached the end. */
+  #heldFor: ReadonlyMap<string, HeldFor> = new Map();
+  /** The keys to ask about, or to remove after the answers. The value says whether the row is foreign. */
+  readonly #batch = new Map<EntryKey, boolean>();
+  #batchBytes = 0;
+  #isAsked = false;
+  #isAtEnd = true;
+  #nextRoundMs = -Infinity;
+
+  constructor(store: Store, proof: RemovalProof, pingEveryMs: number) {
+    this.#store = store;
+    this.#proof = proof;
+    this.#pingEveryMs = pingEveryMs;
+  }
+
+  get heldFor(): Iterable<HeldFor> {
+    return this.#heldFor.values();
+  }
+
+  /** Removes about `limit` entries. */
+  slice(now: Now, limit: number, mayExpire: boolean, slice: Slice): SweptCollections {
+    const swept: SweptCollections = { entries: [], changes: [], questions: [], hasMore: false };
+    const store = this.#store;
+    if (!store.collections.isUsed) return swept;
+    // The first collection is always taken, so that expiring strings cannot starve the collections.
+    const isFull = (): boolean => swept.entries.length >= limit || (swept.entries.length > 0 && slice.isOver);
+    const run = (key: EntryKey, work: (writer: CollectionWriter) => void): void => {
+      const writer = new CollectionWriter(store, key, now.wallMs);
+      const { bytes = 0 } = store.collections.summaryOf(key) ?? {};
+      work(writer);
+      slice.spend(bytes);
+      swept.entries.push(...writer.entries);
+    };
+    for (const { key: row } of store.reader.range(CLEARING, prefixEnd(CLEARING), limit).rows) {
+      const key = row.slice(CLEARING.length);
+      if (!isFull() && !store.collections.driven.has(key)) run(key, (writer) => writer.continueClearing());
+    }
+    if (!mayExpire) {
+      this.#heldFor = new Map();
+      return swept;
+    }
+    if (!this.#isAsked && now.monotonicMs >= this.#nextRoundMs) this.#collect(now, limit, slice, swept);
+    if (!this.#isAsked || this.#proof.isWaiting) return swept;
+    const { proven } = this.#proof;
+    for (const [key, isForeign] of this.#batch) {
+      if (isFull()) return { ...swept, hasMore: true };
+      this.#batch.delete(key);
+      const state = pendingState(store, key, now.wallMs);
+      const lifetime = this.#lifetimeOf(state);
+      if (lifetime === undefined || this.#holds(proven, lifetime, isForeign, this.#proof.hasUnseenWrites(key))) continue;
+      run(key, (writer) => remove(writer, state));
+      if (!state.isString && isExpired(state)) swept.changes.push({ key, before: state.own, after: store.read(key), isExpiry: true });
+    }
+    this.#isAsked = false;
+    this.#batchBytes = 0;
+    if (this.#isAtEnd) this.#onEnd(now);
+    return { ...swept, hasMore: !this.#isAtEnd };
+  }
+
+  /** Adds due keys to the batch, and asks about it when it is full or no more are due. */
+  #collect(now: Now, limit: number, slice: Slice, swept: SweptCollections): void {
+    if (this.#isAtEnd && this.#mayStartAgain(now)) this.#startAgain();
+    const holders = this.#proof.holders.length;
+    const dueMs = now.wallMs - (holders === 0 ? 0 : ASKED_AFTER_MS);
+    const isFull = (): boolean => this.#batch.size >= (holders === 0 ? limit : QUESTION_KEYS_MAX) || this.#batchBytes >= BATCH_BYTES;
+    this.#isAtEnd = this.#scan(dueMs, limit, slice, isFull);
+    swept.hasMore = !this.#isAtEnd && !isFull();
+    if (swept.hasMore) return;
+    // Even without keys, the answers may bring the horizon of a node that is out of reach.
+    if (this.#batch.size === 0 && (this.#pass.hasAsked || !this.#pass.hasHeld)) return this.#onEnd(now);
+    swept.questions.push(...this.#proof.ask([...this.#batch.keys()], now));
+    this.#isAsked = this.#pass.hasAsked = true;
+    const everyMs = Math.max(Math.min(this.#pingEveryMs / 2, ROUND_EVERY_MS.max), holders * ROUND_EVERY_MS.perHolder);
+    if (this.#isAtEnd && swept.questions.length > 0) this.#nextRoundMs = now.monotonicMs + everyMs;
+  }
+
+  /** Returns true if no due row is left. */
+  #scan(dueMs: number, limit: number, slice: Slice, isFull: () => boolean): boolean {
+    const store = this.#store;
+    const pass = this.#pass;
+    const { absent } = this.#proof;
+    const dueEnd = DUE + scoreChars(dueMs + 1);
+    let visited = 0;
+    const visit = (row: StorageKey): boolean => {
+      if (isFull() || (visited > 0 && slice.isOver)) return false;
+      visited++;
+      const isDue = row.startsWith(DUE);
+      const isForeign = isDue && row >= dueEnd;
+      const state = pendingState(store, row.slice(isDue ? DUE.length + SCORE_BYTES : LEFTOVER.length), dueMs);
+      const lifetime = this.#lifetimeOf(state);
+      slice.spend(0);
+      if (isDue && !isForeign && !isExpired(state)) store.collections.dropRow(row);
+      if (lifetime === undefined) pass.rows++;
+      if (lifetime === undefined || lifetime.endedMs > dueMs || this.#holds(absent, lifetime, isForeign)) return true;
+      this.#batch.set(state.key, isForeign);
+      this.#batchBytes += state.key.length;
+      return true;
+    };
+    const take = (index: keyof Pass["cursors"], end: StorageKey): boolean => {
+      if (pass.cursors[index] >= end) return true;
+      const { rows, more } = store.reader.range(pass.cursors[index], end, limit);
+      for (const { key } of rows) {
+        if (!visit(key)) return false;
+        pass.cursors[index] = `${key}\0`;
+      }
+      return !more;
+    };
+    const foreignEnd = DUE + scoreChars(dueMs + 1 + SWEEP_FOREIGN_AFTER_MS);
+    const takeForeign = () => store.foreignRows.take(DUE, foreignEnd, limit, ({ key }) => key < dueEnd || visit(key));
+    return take(DUE, dueEnd) && takeForeign() && take(LEFTOVER, prefixEnd(LEFTOVER));
+  }
+
+  /** Undefined unless the key has expired, or is left without members. */
+  #lifetimeOf(state: KeyState): Lifetime | undefined {
+    const store = this.#store;
+    const { key } = state;
+    if (!isExpired(state) && (store.reader.get(LEFTOVER + key) === undefined || store.quarantine.hasLostMembers(key))) return undefined;
+    const terms = store.read(deadlineKey(key));
+    if (isExpired(state)) return { beganMs: createdMsOf(terms), endedMs: state.summary!.deadline!.expiresAtMs };
+    // The members may still be on the way. They were written no later than what has arrived.
+    let endedMs = 0;
+    for (const [, siblings] of store.collections.entriesUnder(membersPrefix(key)))
+      for (const { stamp } of siblings) endedMs = Math.max(endedMs, stamp.ms);
+    return { beganMs: createdMsOf(terms), endedMs };
+  }
+
+  /** Whether a collection must stay for now, which is recorded. */
+  #holds(holders: readonly HolderTimes[], lifetime: Lifetime, isForeign: boolean, hasUnseenWrites = false): boolean {
+    const pass = this.#pass;
+    const holder = whoMayHold(holders, lifetime);
+    if (holder === undefined && !hasUnseenWrites) return false;
+    pass.rows++;
+    pass.hasHeld = true;
+    pass.hasHeldForeign ||= isForeign;
+    if (holder !== undefined) addTo(pass.heldFor, holder, 1);
+    return true;
+  }
+
+  #onEnd({ monotonicMs }: Now): void {
+    this.#pass.ended ??= { atMs: monotonicMs, rows: this.#pass.rows };
+    this.#heldFor = this.#pass.heldFor;
+  }
+
+  /** Rows can also arrive behind the cursors. */
+  #mayStartAgain({ monotonicMs }: Now): boolean {
+    const { hasHeld, heldFor, ended } = this.#pass;
+    if (!hasHeld || ended === undefined) return true;
+    if (monotonicMs - ended.atMs < this.#pingEveryMs) return false;
+    const absent = new Set(this.#proof.absent.map(({ id, name }) => id || name));
+    const hasReturned = [...heldFor.keys()].some((key) => !absent.has(key));
+    return hasReturned || monotonicMs - ended.atMs >= PAUSE_MS_PER_ROW * ended.rows;
+  }
+
+  #startAgain(): void {
+    if (this.#pass.hasHeldForeign) this.#store.foreignRows.restart(DUE);
+    this.#proof.askSilentAgain();
+    this.#pass = new Pass();
+  }
+}
+
+/** Adds up the copies of a node. */
+export function heldIn(copies: Iterable<{ readonly collectionSweep: CollectionSweep }>): HeldFor[] {
+  const total = new Map<string, HeldFor>();
+  for (const { collectionSweep } of copies) for (const held of collectionSweep.heldFor) addTo(total, held, held.count);
+  return [...total.values()];
+}
+
+function addTo(total: Map<string, HeldFor>, { id, name, contactMs }: Omit<HeldFor, "count">, count: number): void {
+  total.set(id || name, { id, name, contactMs, count: count + (total.get(id || name)?.count ?? 0) });
+}
+
+function isExpired({ hasExpired, hasPartlyExpired }: KeyState): boolean {
+  return hasExpired || hasPartlyExpired;
+}
+
+function remove(writer: CollectionWriter, state: KeyState): void {
+  if (isExpired(state) && state.base !== undefined) writer.removeOwnValue();
+  if (!state.hasPartlyExpired) writer.clear();
+  else writer.removeExpired();
+}

@@ -1,0 +1,75 @@
+/**
+ * A peer's horizon is a time at which it held nothing that this copy has not seen: that of a ping with an equal summary, or of the last
+ * ping before a complete repair. Horizons are kept only in memory.
+ */
+import type { Now } from "../../core/ports.ts";
+import type { Contacts } from "../membership/contacts.ts";
+import type { ClusterMember } from "../membership/member.ts";
+
+/** The nodes' times agree to about a second. */
+export const TIME_ERROR_MS = 2_000;
+
+/** Ticks come every second. */
+const PAUSED_AFTER_MS = 5_000;
+
+export class Horizons {
+  readonly #contacts: Contacts;
+  readonly #horizonsMs = new Map<string, number>();
+  /** When each peer's pushes last did not all arrive. */
+  readonly #missedMs = new WeakMap<ClusterMember, number>();
+  #repair: { readonly member: ClusterMember; readonly reportedMs: number | undefined } | undefined;
+  #departures: number;
+  #tickedMs: number;
+  /** When this process last went on after a pause. */
+  #resumedMs: number;
+
+  constructor(contacts: Contacts, { wallMs }: Now) {
+    this.#contacts = contacts;
+    this.#departures = contacts.departures;
+    this.#tickedMs = this.#resumedMs = wallMs;
+  }
+
+  /** 0 if there is none. */
+  of(id: string): number {
+    return this.#horizonsMs.get(id) ?? 0;
+  }
+
+  /** Whether the peer, which is up, may hold writes that are not on their way here. */
+  lagsBehind(member: ClusterMember, { wallMs }: Now): boolean {
+    const missedMs = Math.max(member.sinceMs, this.#resumedMs, this.#missedMs.get(member) ?? 0);
+    return this.of(member.id) + 2 * TIME_ERROR_MS < missedMs || wallMs - this.#tickedMs > PAUSED_AFTER_MS;
+  }
+
+  onTick({ wallMs }: Now): void {
+    if (wallMs - this.#tickedMs > PAUSED_AFTER_MS) this.#resumedMs = wallMs;
+    this.#tickedMs = wallMs;
+    // A member that has left may have handed its writes to another, after that one's horizon.
+    if (this.#departures !== this.#contacts.departures) this.clear();
+    this.#departures = this.#contacts.departures;
+  }
+
+  onEqual(member: ClusterMember): void {
+    this.#raise(member, this.#contacts.reportedMs(member));
+  }
+
+  onMissedPush(member: ClusterMember | undefined, { wallMs }: Now): void {
+    if (member !== undefined) this.#missedMs.set(member, wallMs);
+  }
+
+  onRepairStarted(member: ClusterMember | undefined): void {
+    this.#repair = member && { member, reportedMs: this.#contacts.reportedMs(member) };
+  }
+
+  onRepairJoined(): void {
+    if (this.#repair !== undefined) this.#raise(this.#repair.member, this.#repair.reportedMs);
+  }
+
+  clear(): void {
+    this.#horizonsMs.clear();
+    this.#repair = undefined;
+  }
+
+  #raise({ id }: ClusterMember, reportedMs: number | undefined): void {
+    if (id !== "" && reportedMs !== undefined) this.#horizonsMs.set(id, Math.max(this.of(id), reportedMs - TIME_ERROR_MS));
+  }
+}

@@ -1,0 +1,178 @@
+/**
+ * Proves that an expired collection may be removed. A removal replicates as a deletion, so no other node may hold a write to it that this
+ * one has not seen: an extension of the TTL would come too late, and members would outlive their deadline. Elapsed time proves nothing.
+ *
+ * For each node that may hold the key, one of these must be true:
+ *
+ *   it has answered    after the deadline, it has shown no dot of the collection that is new here. The question stores nothing, so it
+ *                      also works under steady writes and on full disks
+ *   its horizon        has passed the deadline (horizons.ts), here or at a node that has answered
+ *   its last contact   was before the collection was created (membership/contacts.ts). So a dead member keeps only the collections
+ *                      that existed when it died
+ */
+import { MEMBERS } from "../../core/data/reserved-keys.ts";
+import { hashOfDots } from "../../core/data/condition.ts";
+import type { Dot } from "../../core/data/dot.ts";
+import { dotsOf } from "../../core/data/entry.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
+import { STAMP_AHEAD_MAX_MS } from "../../core/data/time.ts";
+import type { Output } from "../../core/interface/output.ts";
+import type { Now } from "../../core/ports.ts";
+import type { Store } from "../../core/store/store.ts";
+import { ANSWER_DOTS_MAX, type HolderTimes, type RemovalAnswer, type RemovalQuestion } from "../../core/wire/expiry-proof.ts";
+import type { ReadAnswer } from "../../core/wire/message.ts";
+import type { Contacts, Holder } from "../membership/contacts.ts";
+import { TIME_ERROR_MS, type Horizons } from "./horizons.ts";
+
+/** When a collection was created, and the time until which other nodes may have written to it. */
+export interface Lifetime {
+  readonly beganMs: number;
+  readonly endedMs: number;
+}
+
+export interface RemovalProofDeps {
+  readonly store: Store;
+  readonly contacts: Contacts;
+  readonly horizons: Horizons;
+  readonly peers: { mayHold(id: string): boolean };
+  readonly nextExchange: () => number;
+  readonly timeoutMs: number;
+}
+
+interface Round {
+  /** The peers that have not answered yet, by address. */
+  readonly pending: Map<string, Holder & { readonly exchange: number }>;
+  readonly deadlineMs: number;
+  /** What the answers say about each node, by id. */
+  readonly told: Map<string, HolderTimes>;
+  /** The keys of which a peer has unseen writes. */
+  readonly unseen: Set<EntryKey>;
+}
+
+export class RemovalProof {
+  readonly #deps: RemovalProofDeps;
+  /** The ids of the peers that are up, and have failed to answer or are too old to. */
+  readonly #silent = new Set<string>();
+  #round: Round = { pending: new Map(), deadlineMs: 0, told: new Map(), unseen: new Set() };
+
+  constructor(deps: RemovalProofDeps) {
+    this.#deps = deps;
+  }
+
+  get isWaiting(): boolean {
+    return this.#round.pending.size > 0;
+  }
+
+  /** With one history, the primary has every write. */
+  get holders(): Holder[] {
+    const { store, contacts, peers } = this.#deps;
+    return store.history === undefined ? contacts.holders.filter(({ id }) => peers.mayHold(id)) : [];
+  }
+
+  /** The times of the nodes that would not answer a question now. They tell for which keys it is worth asking. */
+  get absent(): HolderTimes[] {
+    const asked = new Set(this.holders.flatMap((holder) => (this.#isAsked(holder) ? holder.id : [])));
+    return this.proven.filter(({ id }) => !asked.has(id));
+  }
+
+  /** The times of all nodes after the last round, including those that only the peers know. */
+  get proven(): HolderTimes[] {
+    const { holders } = this;
+    const known = new Set(holders.map(({ id }) => id));
+    const others = [...this.#round.told.values()].filter(({ id }) => !known.has(id) && !this.#deps.contacts.isGone(id));
+    return [...holders.map((holder) => this.#timesOf(holder)), ...others];
+  }
+
+  hasUnseenWrites(key: EntryKey): boolean {
+    return this.#round.unseen.has(key);
+  }
+
+  /** Starts a round, which ends when `isWaiting` is false. */
+  ask(keys: readonly EntryKey[], { monotonicMs }: Now): Output[] {
+    const { store, nextExchange, timeoutMs } = this.#deps;
+    const asked = this.holders.filter((holder) => this.#isAsked(holder));
+    const pending = new Map(asked.map((holder) => [holder.member!.address, { ...holder, exchange: nextExchange() }]));
+    const removalQuestion = new Map(asked.length === 0 ? [] : keys.map((key) => [key, hashOf(store, key)]));
+    this.#round = { pending, deadlineMs: monotonicMs + timeoutMs, told: new Map(), unseen: new Set() };
+    // An older node ignores the question, and reads this key, which is never written.
+    const request = { kind: "read-request", key: NO_KEY, held: [], extras: { removalQuestion } } as const;
+    return Array.from(pending, ([to, { exchange }]) => ({ type: "send", to, message: { ...request, exchange } }));
+  }
+
+  answer(exchange: number, question: RemovalQuestion, asker: string | undefined, { wallMs }: Now): Output[] {
+    const { store, horizons } = this.#deps;
+    const differing = new Map<EntryKey, readonly Dot[]>();
+    let dotsLeft = ANSWER_DOTS_MAX;
+    for (const [key, hash] of question) {
+      const vector = hash === hashOf(store, key) ? [] : vectorOf(store, key);
+      if (vector.length === 0) continue;
+      dotsLeft -= vector.length;
+      differing.set(key, dotsLeft < 0 ? [] : vector);
+    }
+    const others = this.holders.filter(({ id }) => id !== "" && id !== asker);
+    const holders = others.map(({ id, name, contactMs }) => ({ id, name, contactMs, horizonMs: horizons.of(id) }));
+    const extras = { removalAnswer: { atMs: wallMs, differing, holders } };
+    return [{ type: "reply", message: { kind: "read-answer", exchange, entry: store.wireEntry(NO_KEY, []), extras } }];
+  }
+
+  /** Returns false if the answer is not to this round. */
+  onAnswer(from: string, { exchange, extras }: ReadAnswer, now: Now): boolean {
+    const asked = this.#round.pending.get(from);
+    if (asked?.exchange !== exchange) return false;
+    if (extras?.removalAnswer === undefined) this.#silent.add(asked.id);
+    else this.#record(asked, extras.removalAnswer, now);
+    return this.#round.pending.delete(from);
+  }
+
+  onPeerFailed(peer: string): void {
+    const asked = this.#round.pending.get(peer);
+    if (asked !== undefined) this.#silent.add(asked.id);
+    this.#round.pending.delete(peer);
+  }
+
+  onTick({ monotonicMs }: Now): void {
+    if (monotonicMs >= this.#round.deadlineMs) for (const peer of this.#round.pending.keys()) this.onPeerFailed(peer);
+  }
+
+  askSilentAgain(): void {
+    this.#silent.clear();
+  }
+
+  #isAsked({ id, member }: Holder): boolean {
+    return member?.isUp === true && !this.#silent.has(id);
+  }
+
+  #record({ id, name }: Holder, { atMs, differing, holders }: RemovalAnswer, { wallMs }: Now): void {
+    const { told, unseen } = this.#round;
+    const { context } = this.#deps.store;
+    for (const [key, vector] of differing)
+      if (vector.length === 0 || vector.some(({ incarnation, counter }) => context.contiguous(incarnation) < counter)) unseen.add(key);
+    const sender = { id, name, contactMs: wallMs, horizonMs: Math.min(atMs, wallMs) - TIME_ERROR_MS };
+    for (const times of [sender, ...holders]) told.set(times.id, latestOf(times, told.get(times.id)));
+  }
+
+  #timesOf({ id, name, contactMs }: Holder): HolderTimes {
+    return latestOf({ id, name, contactMs, horizonMs: this.#deps.horizons.of(id) }, this.#round.told.get(id));
+  }
+}
+
+const NO_KEY = `${MEMBERS}000`;
+
+/** The first of these nodes that may hold an unseen write to a collection with this lifetime. */
+export function whoMayHold(holders: readonly HolderTimes[], { beganMs, endedMs }: Lifetime): HolderTimes | undefined {
+  return holders.find(({ contactMs, horizonMs }) => horizonMs < endedMs && beganMs <= contactMs + STAMP_AHEAD_MAX_MS);
+}
+
+function latestOf(times: HolderTimes, other = times): HolderTimes {
+  return { ...times, contactMs: Math.max(times.contactMs, other.contactMs), horizonMs: Math.max(times.horizonMs, other.horizonMs) };
+}
+
+function hashOf(store: Store, key: EntryKey): string {
+  return hashOfDots(store.options.digestKey, store.collections.summaryOf(key)?.sum ?? "", dotsOf(store.read(key)));
+}
+
+/** Covers the dots of the members, the deadline and the key's own values. */
+function vectorOf(store: Store, key: EntryKey): Dot[] {
+  const writers = store.collections.summaryOf(key)?.writers ?? [];
+  return [...Array.from(writers, ([incarnation, { highest }]) => ({ incarnation, counter: highest })), ...dotsOf(store.read(key))];
+}

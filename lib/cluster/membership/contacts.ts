@@ -1,0 +1,136 @@
+/**
+ * The other nodes that may hold data, and when each last was in contact with any member. A node cannot have seen what was written after
+ * its last contact (lib/cluster/expiry/removal-proof.ts), so these times may be too late, but never too early. They are cluster time.
+ *
+ * Each ping names the members that its sender does not reach, with their last contacts. So a healthy cluster sends nothing.
+ */
+import type { Now } from "../../core/ports.ts";
+import type { Absences } from "../../core/wire/expiry-proof.ts";
+import type { Ping } from "../../core/wire/message.ts";
+import type { MemberList } from "./member-list.ts";
+import type { ClusterMember } from "./member.ts";
+import type { Membership } from "./membership.ts";
+
+export interface Holder {
+  /** "" if it has never answered. */
+  readonly id: string;
+  /** Its address, if it has never answered. */
+  readonly name: string;
+  /** Undefined if this node no longer pings it. */
+  readonly member: ClusterMember | undefined;
+  readonly contactMs: number;
+}
+
+/** A later contact is not saved, because it changes all the time. The next start then assumes its own time. */
+const SAVED_AFTER_MS = 60_000;
+
+/** Stands for the nodes that a broker has yet to name. */
+export const UNDISCOVERED = "a node at the MQTT broker";
+
+export class Contacts {
+  /** Counts the members that have left, or were forgotten or replaced. */
+  departures = 0;
+  readonly #membership: Membership;
+  readonly #list: MemberList;
+  readonly #isDiscovering: () => boolean;
+  /** By id, or by name for a node without one. */
+  readonly #contactsMs = new Map<string, number>();
+  /** Those that were assumed while the time was only a guess. */
+  readonly #guessed = new Set<string>();
+  /** By id. */
+  readonly #reportedMs = new Map<string, number>();
+  #nowMs: number;
+
+  constructor(membership: Membership, list: MemberList, isDiscovering: () => boolean, { wallMs }: Now) {
+    this.#membership = membership;
+    this.#list = list;
+    this.#isDiscovering = isDiscovering;
+    this.#nowMs = wallMs;
+    for (const { id, belongs, contactMs } of list.saved) {
+      if (belongs !== "here") continue;
+      this.#contactsMs.set(id, contactMs ?? wallMs);
+      if (contactMs === undefined) this.#guessed.add(id);
+    }
+  }
+
+  /** All members, however long they have been silent, and the configured peers that have not answered. Base peers and 0.1.0 have no id. */
+  get holders(): Holder[] {
+    const found = new Map<string, Omit<Holder, "contactMs">>();
+    for (const { id, name, belongs } of this.#list.saved) if (belongs === "here") found.set(id, { id, name, member: undefined });
+    for (const member of this.#membership.members()) {
+      const { id, name, address, isUp } = member;
+      if (id === "" && isUnanswered(member)) found.set(address, { id, name: address, member });
+      if (id === "" || found.get(id)?.member?.isUp === true) continue;
+      if (isUp || !this.isGone(id)) found.set(id, { id, name: name || address, member });
+    }
+    if (this.#isDiscovering()) found.set(UNDISCOVERED, { id: "", name: UNDISCOVERED, member: undefined });
+    return Array.from(found, ([key, { id, name, member }]) => {
+      const contactMs = Math.max(this.#contactsMs.get(key) ?? this.#nowMs, member?.isUp === true ? this.#nowMs : 0);
+      return { id, name, member, contactMs };
+    });
+  }
+
+  get absences(): Absences | undefined {
+    const absent = this.holders.filter(({ id, member }) => id !== "" && member?.isUp !== true);
+    return absent.length === 0 ? undefined : new Map(absent.map(({ id, contactMs }) => [id, contactMs]));
+  }
+
+  isGone(id: string): boolean {
+    return (this.#list.find(id)?.belongs ?? "here") !== "here";
+  }
+
+  /** The time of the member's last ping. Undefined if it knew other members then, whose contacts this node lacks. */
+  reportedMs({ id }: ClusterMember): number | undefined {
+    return this.#reportedMs.get(id);
+  }
+
+  toSave(id: string): number | undefined {
+    const contactMs = this.#contactsMs.get(id) ?? this.#nowMs;
+    return this.#nowMs - contactMs > SAVED_AFTER_MS && !this.#guessed.has(id) ? contactMs : undefined;
+  }
+
+  onTick({ wallMs }: Now, isTimeCertain: boolean): void {
+    this.#nowMs = wallMs;
+    const holders = new Map(this.holders.map((holder) => [holder.id || holder.name, holder]));
+    for (const key of this.#contactsMs.keys()) {
+      if (holders.has(key)) continue;
+      this.#contactsMs.delete(key);
+      this.#reportedMs.delete(key);
+      this.departures++;
+    }
+    for (const [key, { contactMs }] of holders) {
+      if (!this.#contactsMs.has(key)) this.#guessed.add(key);
+      this.#raise(key, this.#guessed.has(key) ? wallMs : contactMs);
+    }
+    if (isTimeCertain) this.#guessed.clear();
+  }
+
+  /** The node has sent or requested data. Returns true if its saved contact is outdated by that. */
+  onContact(id: string, { wallMs }: Now): boolean {
+    if (!this.#contactsMs.has(id)) return false;
+    const wasSaved = this.toSave(id) !== undefined;
+    this.#raise(id, wallMs);
+    return wasSaved;
+  }
+
+  /** Call this after the ping's member list was merged. */
+  onPing({ extras }: Ping, { wallMs }: Now): void {
+    const { id: sender, absences, members, time } = extras ?? {};
+    const hasSameMembers = members === undefined || members.hash === this.#list.hash;
+    for (const { id, belongs } of members === undefined ? [] : this.#list.saved) {
+      const contactMs = absences?.get(id) ?? (hasSameMembers ? wallMs : undefined);
+      if (belongs === "here" && contactMs !== undefined) this.#raise(id, Math.min(contactMs, wallMs));
+    }
+    if (sender === undefined) return;
+    if (hasSameMembers) this.#reportedMs.set(sender, Math.min(wallMs, Math.floor(time?.ms ?? wallMs)));
+    else this.#reportedMs.delete(sender);
+  }
+
+  #raise(key: string, contactMs: number): void {
+    this.#contactsMs.set(key, Math.max(contactMs, this.#contactsMs.get(key) ?? 0));
+  }
+}
+
+function isUnanswered({ listed, isUp, wasMet, leadsToSelf }: ClusterMember): boolean {
+  return listed && !isUp && !wasMet && !leadsToSelf;
+}

@@ -1,0 +1,191 @@
+/** Real nodes return after hours or weeks. Nothing whose TTL was extended meanwhile is lost, and nothing that expired or was deleted returns. */
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import test, { type ExecutionContext } from "ava";
+import { Redis } from "ioredis";
+import { backup } from "../../cmd/commands/backup.ts";
+import { doctor } from "../../cmd/commands/doctor.ts";
+import { forget } from "../../cmd/commands/members.ts";
+import { restore } from "../../cmd/commands/restore.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { NEWEST, releasedProgram } from "../released/releases.ts";
+import { send } from "../support/http.ts";
+import { MAIN } from "../support/launch.ts";
+import { createLeapingClocks } from "../support/leap.ts";
+import { allDown, primaryOf, sameHash, startProcessCluster, type ClusterOptions } from "../support/process-clusters.ts";
+import type { NodeProcess } from "../support/processes.ts";
+import { isRingSettled } from "../support/rings.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+const [SHORT_SECONDS, LONG_SECONDS] = ["1800", "10000000"];
+
+/** How each kind is written and counted, and the count of a live key. */
+const KINDS = {
+  string: [["SET", "abc"], "STRLEN", 3],
+  counter: [["INCRBY", "100"], "STRLEN", 3],
+  hash: [["HSET", "a", "1", "b", "2"], "HLEN", 2],
+  set: [["SADD", "a", "b"], "SCARD", 2],
+  zset: [["ZADD", "1", "a", "2", "b"], "ZCARD", 2],
+  list: [["RPUSH", "a", "b"], "LLEN", 2],
+  stream: [["XADD", "*", "a", "1"], "XLEN", 1],
+} as const;
+
+/** What happens to a key while a node is away. */
+const FATES = { extended: ["EXPIRE", LONG_SECONDS], persisted: ["PERSIST"], deleted: ["DEL"], lapsed: ["TTL"] } as const;
+
+const KEYS = Object.entries(KINDS).flatMap(([kind, [write, counter, count]]) =>
+  Object.entries(FATES).flatMap(([fate, change]) =>
+    [1, 2, 3].map((at) => ({ key: `${kind}:${fate}:${at}`, write, counter, change, count: /extended|persisted/.test(fate) ? count : 0 })),
+  ),
+);
+
+const EXPECTED = Object.fromEntries(KEYS.map(({ key, count }) => [key, count]));
+
+async function runAt({ port }: NodeProcess, commands: readonly (readonly string[])[]): Promise<unknown[]> {
+  const redis = new Redis({ port, host: "127.0.0.1", retryStrategy: null }).on("error", () => undefined);
+  try {
+    return await Promise.all(commands.map(([name, ...words]) => redis.call(name!, ...words)));
+  } finally {
+    redis.disconnect();
+  }
+}
+
+const onKey = (key: string, [name, ...words]: readonly string[]) => [name!, key, ...words];
+const create = (node: NodeProcess) =>
+  runAt(
+    node,
+    KEYS.flatMap(({ key, write }) => [onKey(key, write), ["EXPIRE", key, SHORT_SECONDS]]),
+  );
+const extend = (node: NodeProcess) =>
+  runAt(
+    node,
+    KEYS.map(({ key, change }) => onKey(key, change)),
+  );
+
+async function countsAt(node: NodeProcess): Promise<Record<string, unknown>> {
+  const counts = await runAt(
+    node,
+    KEYS.map(({ key, counter }) => [counter, key]),
+  );
+  return Object.fromEntries(KEYS.map(({ key }, at) => [key, counts[at]]));
+}
+
+/** Once the lapsed keys have left the disks, the sweep has decided about all others too. */
+async function expectIntact(t: ExecutionContext, nodes: readonly NodeProcess[]): Promise<void> {
+  const live = KEYS.filter(({ count }) => count > 0).length;
+  for (const node of nodes) {
+    const isSwept = async () => (await runAt(node, [["DBSIZE"]]))[0] === live && isDeepStrictEqual(await countsAt(node), EXPECTED);
+    await waitFor(`${node.name} to remove what has lapsed`, () => isSwept().catch(() => false), { nodes }).catch(() => undefined);
+    t.deepEqual([await countsAt(node), await runAt(node, [["DBSIZE"]])], [EXPECTED, [live]], node.name);
+  }
+}
+
+function untilHeld(node: NodeProcess): Promise<unknown> {
+  const isHeld = async () => /^concord_expired_collections_held\{/m.test((await send(node.url, "GET", "/metrics")).text);
+  return waitFor(`${node.name} to hold its expired collections`, isHeld, { nodes: [node] });
+}
+
+async function startCluster(t: ExecutionContext, options: ClusterOptions) {
+  const { preload, leap } = await createLeapingClocks(t);
+  const cluster = await startProcessCluster(t, { program: [preload, ...MAIN], ...options });
+  return { ...cluster, leap };
+}
+
+const MODES = {
+  "the default mode": [],
+  "a ring": ["--copies=2", "--partitions=8"],
+  "a primary": ["--primary"],
+  voters: ["--voters=node1,node2,node3"],
+};
+
+for (const [mode, flags] of Object.entries(MODES))
+  for (const [away, awayMs, startsFirst] of [
+    ["three hours", 3 * HOUR_MS, false],
+    ["forty days", 40 * DAY_MS, true],
+  ] as const)
+    test.serial(`${mode}: a node returns after ${away}${startsFirst ? ", and starts before the others" : ""}`, async (t) => {
+      const { nodes, leap } = await startCluster(t, { count: 3, flags });
+      const hasPrimary = mode === "a primary" || mode === "voters";
+      const statuses = () => Promise.all(nodes.map(async ({ url }) => (await send(url, "GET", "/status")).json));
+      if (mode === "a ring") await waitFor("the ring to settle", async () => isRingSettled(await statuses()), { nodes });
+      const stale = hasPrimary ? await primaryOf(nodes) : nodes[2]!;
+      const others = nodes.filter((node) => node !== stale);
+      await create(stale);
+      await sameHash(nodes);
+      await stale.end("SIGTERM");
+      if (hasPrimary) await primaryOf(others);
+      await extend(others[0]!);
+      if (startsFirst) await Promise.all(others.map((node) => node.end("SIGTERM")));
+      await leap(awayMs);
+      await stale.start();
+      // A single voter does nothing, and a primary first waits for the one that has followed it.
+      if (startsFirst && !hasPrimary) await untilHeld(stale);
+      if (startsFirst) await Promise.all(others.map((node) => node.start()));
+      await expectIntact(t, nodes);
+    });
+
+test.serial("only the smaller side of a split of three hours extends the TTLs", async (t) => {
+  const { nodes, proxies, leap } = await startCluster(t, { count: 3, proxied: true });
+  await create(nodes[0]!);
+  await sameHash(nodes);
+  proxies[2]!.begin({ kind: "refuse" });
+  const matching = new RegExp(`node3|:${proxies[2]!.port}`);
+  for (const proxy of proxies.slice(0, 2)) proxy.begin({ kind: "refuse requests", matching });
+  await allDown([nodes[2]!]);
+  await extend(nodes[2]!);
+  await leap(3 * HOUR_MS);
+  await Promise.all(nodes.slice(0, 2).map(untilHeld));
+  for (const proxy of proxies) proxy.end();
+  await expectIntact(t, nodes);
+});
+
+test.serial("yesterday's backup joins the live cluster", async (t) => {
+  const { nodes, leap } = await startCluster(t, { count: 2 });
+  const [live, restored] = nodes as [NodeProcess, NodeProcess];
+  const file = join(await temporaryFolder(t), "backup");
+  await create(restored);
+  await sameHash(nodes);
+  t.like(await runCommand(backup, [file, `--node=${restored.url}`]), { exitCode: 0 });
+  await restored.end("SIGTERM");
+  await extend(live);
+  await leap(DAY_MS);
+  await rm(restored.options.folder!, { recursive: true });
+  t.like(await runCommand(restore, [file, `--data=${restored.options.folder}`]), { exitCode: 0 });
+  await restored.start();
+  await expectIntact(t, nodes);
+});
+
+test.serial("doctor names a silent member for which collections are kept, and forgetting it frees them", async (t) => {
+  const { nodes, leap } = await startCluster(t, { count: 2, each: (at) => (at === 0 ? { peers: [] } : {}) });
+  const [hub, spoke] = nodes as [NodeProcess, NodeProcess];
+  await create(hub);
+  await extend(hub);
+  await sameHash(nodes);
+  await spoke.end("SIGKILL");
+  await allDown([hub]);
+  await leap(3 * HOUR_MS);
+  await untilHeld(hub);
+  t.deepEqual((await hub.status())!.peers, []);
+  const { stdout, exitCode } = await runCommand(doctor, [`--node=${hub.url}`]);
+  t.regex(stdout.replaceAll(/\s+/g, " "), /keeps 15 expired collections on its disk, because node2 is away .* concord forget node2/);
+  t.is(exitCode, 1);
+  t.like(await runCommand(forget, ["node2", `--node=${hub.url}`]), { exitCode: 0 });
+  await expectIntact(t, [hub]);
+});
+
+test.serial("beside the newest release, which cannot answer the sweep's question, collections expire and extensions last", async (t) => {
+  const released = await releasedProgram(t, NEWEST);
+  const { nodes } = await startProcessCluster(t, { count: 2, each: (at) => (at === 0 ? { program: released } : {}) });
+  await create(nodes[1]!);
+  await sameHash(nodes);
+  await extend(nodes[0]!);
+  await runAt(
+    nodes[1]!,
+    KEYS.flatMap(({ key }) => (key.includes(":lapsed:") ? [["PEXPIRE", key, "500"]] : [])),
+  );
+  await expectIntact(t, nodes);
+});
