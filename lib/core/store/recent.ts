@@ -96,7 +96,12 @@ function inOrder(deletions: Iterable<RecentDeletion>): Map<Incarnation, RecentDe
     if (list === undefined) ordered.set(deletion.dot.incarnation, [deletion]);
     else list.push(deletion);
   }
-  for (const list of ordered.values()) list.sort((a, b) => a.dot.counter - b.dot.counter);
+  for (const [incarnation, list] of ordered) {
+    list.sort((a, b) => a.dot.counter - b.dot.counter);
+    // A first deadline is added with each copy that expires. A page that paused between two equal dots would cover neither.
+    const distinct = list.filter(({ dot }, at) => dot.counter !== list[at - 1]?.dot.counter);
+    ordered.set(incarnation, distinct);
+  }
   return ordered;
 }
 

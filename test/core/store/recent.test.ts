@@ -42,6 +42,15 @@ test("deletions: a range of counters is returned in order, also after evictions"
   t.deepEqual(deletions.within("cccccccc", 1, 9), []);
 });
 
+test("deletions: a dot that was added twice is listed once", (t) => {
+  const deletions = new RecentDeletions(3, new Context());
+  for (const dot of [a2, a1, a2]) deletions.add(dot, "k");
+  t.deepEqual(
+    deletions.within("aaaaaaaa", 1, 9).map(({ dot }) => dot),
+    [a1, a2],
+  );
+});
+
 test("deletions: a limit of zero keeps nothing", (t) => {
   const deletions = new RecentDeletions(0, new Context());
   deletions.add(a1, "k");
