@@ -87,3 +87,18 @@ test("an update that could lose concurrent changes is rejected with a hint", asy
   t.deepEqual(await refused(store.patch("list/a", { a: 1 })), ["invalid", "Start the nodes with --merge 'PREFIX=fields' for such keys."]);
   t.is(await store.get("cart"), undefined);
 });
+
+test("an update reads again if the node refuses its version token", async (t) => {
+  const { url } = await startTestNode(t, { merge: MERGE });
+  const other = connect(url);
+  await other.add("list/a", ["bread", "milk"]);
+  let isRefused = false;
+  const refusingOnce: typeof fetch = async (to, init) => {
+    if (init?.method !== "PUT" || isRefused) return fetch(to, init);
+    isRefused = true;
+    await other.remove("list/a", ["bread"]);
+    return fetch(`${url}/v1/kv/list/a`, { method: "PUT", body: "[]", headers: { ...JSON_HEADERS, "if-none-match": "*" } });
+  };
+  t.true(await connect({ nodes: [url], fetch: refusingOnce }).add("list/a", ["tea"]));
+  t.deepEqual([isRefused, await other.get("list/a")], [true, ["milk", "tea"]]);
+});
