@@ -89,3 +89,7 @@ longTest("a refusal between two merging groups ends without the operator", async
 longTest("simulated damage leaves a voter one row that names its history", async (t) => {
   t.is((await simulate(generatePlan(1_798_787_435_035, { primary: "voters" }))).failure, undefined);
 });
+
+longTest("a node that aligns a deadline replaces all copies of that write", async (t) => {
+  t.is((await simulate(generatePlan(7_273))).failure, undefined);
+});

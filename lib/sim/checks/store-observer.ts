@@ -285,7 +285,8 @@ export class StoreObserver {
     const { ledger, coverage } = this.#world;
     const sibling = siblings.find((other) => sameDot(other.dot, dot));
     const isNodes = this.#sweeping || this.#merging;
-    const observed = given === undefined ? [...dotsOf(before), ...lost] : isNodes ? given : withCopiesOf(given, before);
+    const isNodesRemoval = isNodes && sibling === undefined;
+    const observed = given === undefined ? [...dotsOf(before), ...lost] : isNodesRemoval ? given : withCopiesOf(given, before);
     if (submitted.isTouch === true) this.#checkTouch(before, observed, sibling);
     const isClients = !isNodes && submitted.isTouch !== true;
     const record = ledger.issue({ dot, key, node: this.#node, run: this, sibling, observed, isClients });
