@@ -89,6 +89,24 @@ testWithSmallDisk("a full disk returns 507 for writes, serves reads and deletion
   t.is((await node.end("SIGTERM")).code, 0);
 });
 
+testWithSmallDisk("two full nodes that refuse each other's writes recover when their hashes expire", async (t) => {
+  const each = async () => {
+    const disk = await temporaryFolder(t);
+    return { folder: join(disk, "data"), wrap: withSmallDisk(disk, 16 * MIB) };
+  };
+  const { nodes } = await startProcessCluster(t, { count: 2, each });
+  const put = async ({ url }: NodeProcess, key: string, bytes: number): Promise<number> => {
+    const body = JSON.stringify({ field: "x".repeat(bytes) });
+    return (await send(url, "PUT", `/v1/kv/${key}?type=hash&ttl=20`, { body, headers: { "content-type": "application/json" } })).status;
+  };
+  const fill = async (node: NodeProcess): Promise<number> => {
+    for (let at = 0, status = 0; ; at++) if ((status = await put(node, `${node.name}/${at}`, SMALL_BYTES)) >= 300) return status;
+  };
+  t.deepEqual(await Promise.all(nodes.map(fill)), [507, 507]);
+  for (const node of nodes) await waitFor(`${node.name} to be empty`, async () => (await node.status())?.keys === 0, { nodes });
+  for (const node of nodes) t.true(...compared(await put(node, "large", LARGE_BYTES), "<", 300));
+});
+
 for (const fill of ["until 507", "a little"] as const)
   testWithSmallDisk(`a node that was filled ${fill} starts, reads and deletes after another file has taken all free space`, async (t) => {
     const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
