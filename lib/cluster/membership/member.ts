@@ -52,7 +52,7 @@ export class ClusterMember {
   whyDown: string | undefined;
   roundTripMs: number | undefined;
   summary: Summary | undefined;
-  /** From its last ping or pong. Undefined if it runs 0.9.0 or older. */
+  /** What it has last said. Undefined if it runs 0.9.0 or older, or if both nodes are whole. */
   wholeness: Wholeness | undefined;
   /** This node waits for its data (../maintenance/full-share.ts), so it is not forgotten after a long outage. */
   isSource = false;

@@ -168,7 +168,7 @@ export class Replica {
     const outputs = this.placement.step(input, sender, now, () =>
       primary === undefined ? this.#dispatch(input, sender ?? "", now) : this.#dispatchWith(primary, input, sender ?? "", now),
     );
-    const withWholeness = withPingExtras(outputs, () => ({ wholeness: this.wholeness }));
+    const withWholeness = this.#withWholeness(outputs, input);
     const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(withWholeness)), now);
     return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers), now, input), now);
   }
@@ -291,6 +291,16 @@ export class Replica {
     }
   }
 
+  /** Only a marked node needs to know that a peer is whole, so pings between whole nodes do not grow. A first ping has no extras. */
+  #withWholeness(outputs: Output[], input: Input): Output[] {
+    const { wholeness } = this;
+    if (!wholeness.isWhole) return withPingExtras(outputs, () => ({ wholeness }));
+    if (input.type !== "message" || input.message.kind !== "ping") return outputs;
+    const { extras } = input.message;
+    if (extras !== undefined && extras.wholeness === undefined) return outputs;
+    return withPingExtras(outputs, ({ type }) => (type === "reply" ? { wholeness } : {}));
+  }
+
   #withUnfit(outputs: Output[]): Output[] {
     const unfit = this.#unfit;
     return unfit === undefined ? outputs : withPingExtras(outputs, ({ type }) => (type === "reply" ? { unfit } : {}));
@@ -307,8 +317,7 @@ export class Replica {
   #afterPing(ping: Ping, now: Now): Output[] {
     const member = this.membership.findNode({ id: "", instance: ping.instance });
     if (member?.isUp !== true) return [];
-    // A first ping has no extras.
-    if (ping.kind === "pong" || ping.extras !== undefined) member.wholeness = ping.extras?.wholeness;
+    if (ping.kind === "pong" || ping.extras?.wholeness !== undefined) member.wholeness = ping.extras?.wholeness;
     this.primary?.onPing(ping, member, now);
     return this.placement.onPing(ping, member, now);
   }

@@ -78,7 +78,7 @@ export interface Extras {
   readonly receipts?: readonly string[] | undefined;
   /** In a pong: why a node that stops must not rely on the sender's copy (lib/cluster/maintenance/stop-check.ts). */
   readonly unfit?: Unfit | undefined;
-  /** In a ping: whether the sender has been filled, and which peers it waits for. 0.9.0 does not say. */
+  /** In a marked node's pings, and in the pongs to them: whether the sender has been filled, and its sources. 0.9.0 does not say. */
   readonly wholeness?: Wholeness | undefined;
   /** In a ping: what the sender's server publishes to the other members (lib/cluster/replica/node-reports.ts). */
   readonly report?: NodeReport | undefined;
