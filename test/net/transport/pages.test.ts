@@ -29,6 +29,7 @@ interface Bench {
   readonly url: string;
   /** Sends a request and resolves with its reply, or with the reason for its failure. */
   readonly ask: (seen: Context, goesOn: boolean) => Promise<RepairAnswer | string>;
+  readonly reports: readonly (RepairAnswer | string)[];
   /** The requests received and the connections opened. */
   readonly counts: { requests: number; connections: number };
 }
@@ -75,7 +76,7 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = PA
     await until("a report", () => reports.length > before);
     return reports[before]!;
   };
-  return { store, transport, url, ask, counts };
+  return { store, transport, url, ask, reports, counts };
 }
 
 /** Streams the pages like a real node. */
@@ -251,7 +252,7 @@ test("the pages of a late response are not mistaken for those of the current one
   const second = await bench.ask(new Context(), false);
   await first;
   late?.();
-  await sleep(100);
+  await until("the late response", () => bench.reports.length === 2);
   const third = (await bench.ask((second as RepairAnswer).covered, true)) as RepairAnswer;
   t.deepEqual([bench.counts.requests, third.part?.is], [3, "first"]);
 });
