@@ -2,8 +2,10 @@
  * Problems that need an operator. Each text states the problem and then the fix. The status lists them. `/readyz` is public and must not
  * reveal addresses, so it only reports that there are some.
  */
+import { formatIncarnation } from "../../core/data/dot.ts";
 import type { NodeStatus } from "../../core/interface/kv.ts";
 import type { RepairReceipt, UnreachedPeer } from "../../core/interface/output.ts";
+import type { GossipMember } from "../../core/wire/member-gossip.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { HeldFor } from "../../cluster/expiry/collection-sweep.ts";
 import { UNDISCOVERED } from "../../cluster/membership/contacts.ts";
@@ -43,15 +45,17 @@ export function attentionOfOlder(members: readonly ClusterMember[], stores: read
 }
 
 /** Reports the nodes for which expired collections have waited for longer than a restart takes. */
-export function attentionOfHeld(held: readonly HeldFor[], nowMs: number): string[] {
+export function attentionOfHeld(held: readonly HeldFor[], rows: readonly GossipMember[], nowMs: number): string[] {
   return held
     .filter(({ contactMs }) => nowMs - contactMs > FORGET_AFTER_MS)
-    .map(({ name, count }) => {
+    .map(({ id, name, count }) => {
+      // A node without a folder gets a new id at each start.
+      const isAmbiguous = rows.some((row) => row.belongs === "here" && row.name === name && row.id !== id);
       const collections = count === 1 ? "1 expired collection" : `${count} expired collections`;
       const problem = `This node keeps ${collections} on its disk, because ${name} is away and may have extended a TTL.`;
       return name === UNDISCOVERED
         ? `${problem} Start the broker.`
-        : `${problem} Start it, or if it is gone for good, run: concord forget ${name}`;
+        : `${problem} Start it, or if it is gone for good, run: concord forget ${isAmbiguous ? formatIncarnation(id) : name}`;
     });
 }
 

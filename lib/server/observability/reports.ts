@@ -73,7 +73,7 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
     ...attentionOf(kv.status()),
     ...attentionOfMembers(replica.members, hasVoters),
     ...attentionOfOlder(replica.membership.members(), kv.stores.all()),
-    ...attentionOfHeld(heldIn(replica.placement.copies), deps.time.clock.now().wallMs),
+    ...attentionOfHeld(heldIn(replica.placement.copies), replica.members.rows, deps.time.clock.now().wallMs),
     ...parts.attention(),
   ];
   const others = () => ({

@@ -1,0 +1,17 @@
+/** What an operator is told about the expired collections that wait for a member. */
+import test from "ava";
+import { formatIncarnation } from "../../lib/core/data/dot.ts";
+import { attentionOfHeld } from "../../lib/server/observability/attention.ts";
+
+const held = [{ id: "old-node", name: "n2", contactMs: 0, count: 1 }];
+const row = { id: "old-node", name: "n2", instance: "", version: 1, belongs: "here", hasJoined: false, addresses: [] } as const;
+
+test("a member that holds expired collections is reported after ten minutes", (t) => {
+  t.deepEqual(attentionOfHeld(held, [row], 600_000), []);
+  t.regex(attentionOfHeld(held, [row], 600_001).join(), /keeps 1 expired collection on .* concord forget n2$/);
+});
+
+test("the advice names the member by its id if a new node has taken its name", (t) => {
+  const [text] = attentionOfHeld(held, [row, { ...row, id: "new-node" }], 600_001);
+  t.is(text!.split(" ").at(-1), formatIncarnation("old-node"));
+});
