@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
 import { backup } from "../../cmd/commands/backup.ts";
 import { doctor } from "../../cmd/commands/doctor.ts";
-import { forget } from "../../cmd/commands/members.ts";
+import { forget, leave } from "../../cmd/commands/members.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { NEWEST, releasedProgram } from "../released/releases.ts";
@@ -157,6 +157,38 @@ test.serial("yesterday's backup joins the live cluster", async (t) => {
   t.like(await runCommand(restore, [file, `--data=${restored.options.folder}`]), { exitCode: 0 });
   await restored.start();
   await expectIntact(t, nodes);
+});
+
+test.serial("a write that wakes a paused node keeps the fields of a hash that has expired only there", async (t) => {
+  const { nodes, leap } = await startCluster(t, { count: 2 });
+  const [awake, paused] = nodes as [NodeProcess, NodeProcess];
+  await create(awake);
+  await sameHash(nodes);
+  const redis = new Redis({ port: paused.port, host: "127.0.0.1", retryStrategy: null });
+  t.teardown(() => redis.disconnect());
+  await redis.ping();
+  process.kill(paused.pid, "SIGSTOP");
+  await allDown([awake]);
+  await extend(awake);
+  await leap(3 * HOUR_MS);
+  const written = redis.hset("hash:extended:1", "c", "3");
+  process.kill(paused.pid, "SIGCONT");
+  await written;
+  await sameHash(nodes);
+  t.deepEqual(await runAt(awake, [["HLEN", "hash:extended:1"]]), [3]);
+});
+
+test.serial("a node that returns forty days after another has left does not make that a member again", async (t) => {
+  const { nodes, leap } = await startCluster(t, { count: 3 });
+  const [staying, away, leaving] = nodes as [NodeProcess, NodeProcess, NodeProcess];
+  const peersOf = async (node: NodeProcess) => (await node.status())!.peers.map(({ name }) => name);
+  await away.end("SIGTERM");
+  t.like(await runCommand(leave, [`--node=${leaving.url}`]), { exitCode: 0 });
+  await leaving.exited;
+  await leap(40 * DAY_MS);
+  await away.start();
+  await waitFor("node2 to learn of the leave", async () => (await peersOf(away)).length === 1, { nodes });
+  t.deepEqual(await peersOf(staying), ["node2"]);
 });
 
 test.serial("doctor names a silent member for which collections are kept, and forgetting it frees them", async (t) => {

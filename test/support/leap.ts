@@ -15,8 +15,11 @@ import os from "node:os";
 const [dateNow, performanceNow, hrtime, uptime] = [Date.now, performance.now.bind(performance), process.hrtime.bigint, os.uptime];
 const read = () => JSON.parse(readFileSync(${JSON.stringify(planFile)}, "utf8"));
 let plan = read();
-setInterval(() => (plan = read()), 100).unref();
-const leaptMs = () => (dateNow() < plan.atMs ? plan.beforeMs : plan.afterMs);
+let readMs = dateNow();
+const leaptMs = () => {
+  if (dateNow() - readMs > 100) [plan, readMs] = [read(), dateNow()];
+  return dateNow() < plan.atMs ? plan.beforeMs : plan.afterMs;
+};
 Date.now = () => dateNow() + leaptMs();
 performance.now = () => performanceNow() + leaptMs();
 process.hrtime.bigint = () => hrtime() + BigInt(leaptMs()) * 1_000_000n;
