@@ -7,13 +7,13 @@ import ava, { type ExecutionContext } from "ava";
 
 type Run = (t: ExecutionContext) => void | Promise<void>;
 
-/** The bundle sets this before it loads each file. */
-declare const testFile: string;
+/** The bundle sets this before it loads each file. Tests that two files import are a chunk, which loads earlier. */
+declare const testFile: string | undefined;
 
 const sums = new Map<string, { readonly seconds: number; readonly cpu: number }>();
 
 function test(title: string, run: Run): void {
-  const file = testFile;
+  const file = typeof testFile === "string" ? testFile : ava.meta.file.replace(/^.*\/dist\/(.*)\.js$/, "$1.ts");
   const isShared = !ava.meta.file.endsWith(file.replace(/\.ts$/, ".js"));
   // A test that computes would starve the timers of others.
   ava.serial(isShared ? `${file} › ${title}` : title, (t) => {

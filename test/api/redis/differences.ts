@@ -138,6 +138,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "partial transactions": {},
   "concurrent field increments": {},
   "replica count": {},
+  "expired keys": {},
   "stream ids": {},
   "blocked clients": {},
   "large changes": {},
