@@ -1,12 +1,18 @@
 /** The plans of found/ pass. Each has a planted bug that undoes its fix, so `npm run sim:mutants` notices when a plan goes stale. */
 import { readdirSync } from "node:fs";
 import test from "ava";
-import { generatePlan, generateYoungPlan } from "../../lib/sim/generate/generate.ts";
+import { generatePlan, generateYoungPlan, type PlanLimits } from "../../lib/sim/generate/generate.ts";
+import type { Plan } from "../../lib/sim/plan.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 import { longTest } from "../support/long.ts";
 import { foundPlan, seedOf } from "./mutant-seeds.ts";
 import { FOUND_MUTANTS } from "./mutants-of-found.ts";
 import { compared, including, someOf } from "../support/explained.ts";
+
+/** For a seed whose own plan has a long absence. */
+function withoutAbsence(seed: number, limits: PlanLimits): Plan {
+  return { ...generateYoungPlan(seed, limits), endsEarly: true };
+}
 
 for (const mutant of FOUND_MUTANTS) {
   longTest(`the plan ${mutant.plan} passes`, async (t) => {
@@ -54,7 +60,7 @@ longTest("a deposed primary may report an unknown outcome after the next failure
 });
 
 longTest("the final check outlasts the wait for a last primary that never returns", async (t) => {
-  const { failure, transcript } = await simulate(generatePlan(1_798_755_576_222, { primary: true }), { transcript: true });
+  const { failure, transcript } = await simulate(withoutAbsence(1_798_755_576_222, { primary: true }), { transcript: true });
   t.is(failure, undefined);
   t.true(...someOf(transcript, (line) => line.includes("primary-missed")));
 });
@@ -68,7 +74,7 @@ longTest("no rotation is expected of a ring's node that has lost its table", asy
 });
 
 longTest("the final check outlasts an upgrade's wait for a member that never returns", async (t) => {
-  t.is((await simulate(generatePlan(1_798_776_998_174, { primary: "voters" }))).failure, undefined);
+  t.is((await simulate(withoutAbsence(1_798_776_998_174, { primary: "voters" }))).failure, undefined);
 });
 
 longTest("a voter rejoins after damage to both its history's id and its context", async (t) => {
@@ -88,6 +94,10 @@ longTest("a refusal between two merging groups ends without the operator", async
 
 longTest("simulated damage leaves a voter one row that names its history", async (t) => {
   t.is((await simulate(generatePlan(1_798_787_435_035, { primary: "voters" }))).failure, undefined);
+});
+
+longTest("the fuller of two new nodes stays ready when the disk that it had waited for is gone", async (t) => {
+  t.is((await simulate(generatePlan(132_508_760))).failure, undefined);
 });
 
 longTest("a node that aligns a deadline replaces all copies of that write", async (t) => {

@@ -321,7 +321,9 @@ export class StoreObserver {
     for (const sibling of before) {
       if (siblings.includes(sibling)) continue;
       this.#world.lifetimes.checkSwept(this.#node, sibling);
-      const own = (sibling.touched?.by ?? sibling.writer) === this.#node;
+      // A copied folder brings its original's index, in which that node's values are due at their deadline.
+      const isCopy = this.#world.plan.faults.some((fault) => fault.kind === "restart" && fault.disk === "twin");
+      const own = isCopy || (sibling.touched?.by ?? sibling.writer) === this.#node;
       this.#world.coverage.count("swept");
       const dueMs = sibling.expiresAtMs + (own || this.#world.plan.primary !== undefined ? 0 : SWEEP_FOREIGN_AFTER_MS);
       const early = dueMs - this.#clock.now().wallMs;
