@@ -35,6 +35,8 @@ const ROUND_EVERY_MS = { max: 20_000, perHolder: 100 };
 /** Reading a row takes about 30 µs, so reading the held ones again takes under 1 % of a core. */
 const PAUSE_MS_PER_ROW = 4;
 
+const AWAY_MS = 30_000;
+
 export interface SweptCollections {
   readonly entries: ChangedEntry[];
   readonly changes: (Changed & { readonly isExpiry: true })[];
@@ -212,13 +214,15 @@ export class CollectionSweep {
   }
 
   /** Rows can also arrive behind the cursors. */
-  #mayStartAgain({ monotonicMs }: Now): boolean {
+  #mayStartAgain({ monotonicMs, wallMs }: Now): boolean {
     const { hasHeld, heldFor, ended } = this.#pass;
     if (!hasHeld || ended === undefined) return true;
     if (monotonicMs - ended.atMs < this.#pingEveryMs) return false;
     const absent = new Set(this.#proof.absent.map(({ id, name }) => id || name));
     const hasReturned = [...heldFor.keys()].some((key) => !absent.has(key));
-    return hasReturned || monotonicMs - ended.atMs >= PAUSE_MS_PER_ROW * ended.rows;
+    // What has been held since the end is usually free by now, unless its node is away.
+    const away = [...heldFor.values()].reduce((sum, { count, contactMs }) => sum + (wallMs - contactMs > AWAY_MS ? count : 0), 0);
+    return hasReturned || monotonicMs - ended.atMs >= PAUSE_MS_PER_ROW * Math.max(ended.rows, away);
   }
 
   #startAgain(): void {
