@@ -103,3 +103,7 @@ longTest("the fuller of two new nodes stays ready when the disk that it had wait
 longTest("a node that aligns a deadline replaces all copies of that write", async (t) => {
   t.is((await simulate(generatePlan(7_273))).failure, undefined);
 });
+
+longTest("pushes that fill an empty node while it begins its first repair do not make that repair too costly", async (t) => {
+  t.is((await simulate(generatePlan(22_634, { primary: true }))).failure, undefined);
+});

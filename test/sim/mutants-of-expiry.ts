@@ -42,7 +42,14 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: "the removal of an expired copy does not name its first deadline",
     file: "lib/core/store/store.ts",
-    find: "const dots = firstDeadlinesOf(before.filter((sibling) => isExpired(sibling, nowMs)));",
-    replace: "const dots = firstDeadlinesOf(before.filter((sibling) => isExpired(sibling, nowMs))).slice(0, 0);",
+    find: "return after.length > 0 ? [] : expiredCopies(",
+    replace: "return after.length >= 0 ? [] : expiredCopies(",
+  },
+  {
+    name: "a repair names the removal of an expired copy apart from its first deadline",
+    file: "lib/cluster/repair/answer-page.ts",
+    find: "this.#store.recentDeletions.withCompanions(dot, key)",
+    replace: "[dot]",
+    primary: true,
   },
 ];

@@ -99,7 +99,7 @@ export class RemovalProof {
     return Array.from(pending, ([to, { exchange }]) => ({ type: "send", to, message: { ...request, exchange } }));
   }
 
-  answer(exchange: number, question: RemovalQuestion, asker: string | undefined, { wallMs }: Now): Output[] {
+  answer(exchange: number, question: RemovalQuestion, sender: string | undefined, { wallMs }: Now): Output[] {
     const { store, horizons } = this.#deps;
     const differing = new Map<EntryKey, readonly Dot[]>();
     let dotsLeft = ANSWER_DOTS_MAX;
@@ -109,7 +109,7 @@ export class RemovalProof {
       dotsLeft -= vector.length;
       differing.set(key, dotsLeft < 0 ? [] : vector);
     }
-    const others = this.holders.filter(({ id }) => id !== "" && id !== asker);
+    const others = this.holders.filter(({ id }) => id !== "" && id !== sender);
     const holders = others.map(({ id, name, contactMs }) => ({ id, name, contactMs, horizonMs: horizons.of(id) }));
     const extras = { removalAnswer: { atMs: wallMs, differing, holders } };
     return [{ type: "reply", message: { kind: "read-answer", exchange, entry: store.wireEntry(NO_KEY, []), extras } }];

@@ -18,13 +18,15 @@ export interface Touched {
 }
 
 /**
- * The dots that first gave these values a TTL, if they were written without one. A node that learns of their expiry must learn these too,
- * or it would take a later extension for the copy of a deleted value.
+ * The dots of these expired copies, and of their first deadlines. A node that learns of the removal must learn them at the same time.
+ * Otherwise it sees a value vanish that had time left, or no TTL, and takes an extension for the copy of a deleted value.
  */
-export function firstDeadlinesOf(expired: readonly { readonly touched?: Touched | undefined }[]): Dot[] {
-  return expired.flatMap(({ touched }) =>
-    touched?.expiringSince === undefined || sameDot(touched.expiringSince, touched.original) ? [] : touched.expiringSince,
-  );
+export function expiredCopies(expired: readonly { readonly dot: Dot; readonly touched?: Touched | undefined }[]): Dot[] {
+  return expired.flatMap(({ dot, touched }) => {
+    if (touched === undefined) return [];
+    const { expiringSince, original } = touched;
+    return expiringSince === undefined || sameDot(expiringSince, original) ? [dot] : [dot, expiringSince];
+  });
 }
 
 /** The text that the record stores in the writer field. */

@@ -25,12 +25,12 @@ import { Quarantine } from "./quarantine.ts";
 import { RemovalGuard, RotationGuard } from "./guards.ts";
 import { checkJoinCapacity } from "./capacity.ts";
 import { contentHash, type Digest, type DigestKey } from "../data/digest.ts";
-import { dotOfKey, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
+import { dotOfKey, includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { DuplicateCount } from "./duplicates.ts";
 import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, holds, isExpired, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
-import { firstDeadlinesOf } from "../data/touched.ts";
+import { expiredCopies } from "../data/touched.ts";
 import { dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
 import { History } from "../history/history.ts";
 import { invariant } from "../history/invariant.ts";
@@ -223,17 +223,11 @@ export class Store {
     if (siblings.length === before.length && !unseen) return undefined;
     const dot = this.#issueDot(key, observed, nowMs);
     const record = this.#apply(key, before, siblings, [dot]);
-    this.recentDeletions.add(dot, key);
-    const firstDeadlines = this.#noteExpiry(key, before, siblings, nowMs);
+    const copies = expiredIn(before, siblings, nowMs);
+    this.recentDeletions.add(dot, key, copies);
     if (!isReplaced) this.touches.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
-    return { key, before, after: siblings, dot, entry: { key, record, gone: [...observed, ...firstDeadlines, dot] } };
-  }
-
-  #noteExpiry(key: EntryKey, before: Siblings, after: Siblings, nowMs: number): readonly Dot[] {
-    if (after.length > 0 || before.every(({ touched }) => touched === undefined)) return [];
-    const dots = firstDeadlinesOf(before.filter((sibling) => isExpired(sibling, nowMs)));
-    for (const dot of dots) this.recentDeletions.add(dot, key);
-    return dots;
+    const gone = [...observed, ...copies.filter((copy) => !includesDot(observed, copy)), dot];
+    return { key, before, after: siblings, dot, entry: { key, record, gone } };
   }
 
   /**
@@ -255,8 +249,8 @@ export class Store {
     const farAhead = this.stamps.followSiblings(before, after, nowMs);
     for (const sibling of theirs) this.#see(sibling.dot);
     const unseen = entry.gone.filter((dot) => this.#see(dot));
-    for (const dot of unseen) this.recentDeletions.add(dot, entry.key);
-    this.#noteExpiry(entry.key, before, after, nowMs);
+    const companions = [...(after.length === 0 && unseen.length > 1 ? unseen : []), ...expiredIn(before, after, nowMs)];
+    for (const dot of unseen) this.recentDeletions.add(dot, entry.key, companions);
     if (unseen.length > 0 && before.some((sibling) => holds(after, sibling))) this.removals.onOvertaken(entry.key);
     const isSame = sameSiblings(before, after);
     const outcome = { key: entry.key, before, after: isSame ? before : after, theirs, farAhead, arrived: undefined };
@@ -266,7 +260,10 @@ export class Store {
     if (!isSame)
       this.#apply(entry.key, before, after, isNew ? entry.gone : [...dotsOf(theirs), ...entry.gone], isNew ? entry.record : undefined);
     // One history has no concurrent writes to resolve, and a follower must not write.
-    return this.history?.isMerging === false ? outcome : resolveTouches(outcome, touches, this, nowMs);
+    if (this.history?.isMerging === false) return outcome;
+    // One new dot is the deletion's own. Any other may be a copy with a shorter TTL, which has expired.
+    if (after.length === 0 && unseen.length <= 1) this.touches.onDeleted(entry.key, before, nowMs);
+    return resolveTouches(outcome, touches, this, nowMs);
   }
 
   #addArrival({ arrival, stamp, digest }: ArrivalParts, nowMs: number): Arrival {
@@ -469,6 +466,10 @@ export class Store {
     this.#touch();
     return record;
   }
+}
+
+function expiredIn(before: Siblings, after: Siblings, nowMs: number): readonly Dot[] {
+  return after.length > 0 ? [] : expiredCopies(before.filter((sibling) => isExpired(sibling, nowMs)));
 }
 
 export interface StoreOptions {

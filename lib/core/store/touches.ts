@@ -175,8 +175,7 @@ export function resolveTouches(
   here: TouchedStore,
   nowMs: number,
 ): MergeOutcome {
-  const { key, before, after } = outcome;
-  if (after.length === 0) here.touches.onDeleted(key, before, nowMs);
+  const { after } = outcome;
   if (touches === undefined && after.every(({ expiresAtMs }) => expiresAtMs === after[0]!.expiresAtMs)) return outcome;
   return resolve(outcome, touches ?? { copies: [], outlived: [] }, here, nowMs);
 }

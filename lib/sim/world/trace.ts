@@ -62,7 +62,9 @@ function onRepairEnded(world: World, machine: Reporter, view: Observer, receipt:
   if (receipt.kept > 0) world.fail("deletions-held-back", `${name} keeps ${receipt.kept} values that ${receipt.peer} has deleted`);
   if (receipt.result === "joined" && receipt.why.endsWith("lists its dots")) coverage.count("dots-joined");
   // A small store is rightly copied. Writes during that copy arrive twice, however many they are.
-  const wasSmall = Math.min(countsAtStart.get(machine) ?? 0, store?.count ?? 0) <= SMALL_STORE_ENTRIES;
+  // The start is reported after its write batch, which may have brought an empty node its first pushes.
+  const countAtStart = receipt.why === "this node holds nothing yet" ? 0 : (countsAtStart.get(machine) ?? 0);
+  const wasSmall = Math.min(countAtStart, store?.count ?? 0) <= SMALL_STORE_ENTRIES;
   if (!wasSmall && isTooCostly(world, receipt))
     world.fail("repair-too-costly", `${name} fetched ${receipt.entriesIn} entries for ${receipt.differences} differences: ${receipt.why}`);
   if (receipt.requests > 2) coverage.count("repair-many-pages");
