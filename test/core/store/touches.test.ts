@@ -276,12 +276,12 @@ test("a pushed expiry leaves a concurrent touch alone, even if the sender's cloc
 
 test("a node that has missed a shorter TTL does not take its end for a deletion", async (t) => {
   const nodes = await Placement.create(3, "latest");
-  const touch = (at: number, ttlMs: number) => nodes.apply(at, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
+  const setTtl = (at: number, ttlMs: number) => nodes.apply(at, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
   nodes.put(0, "session", { expiresAtMs: nodes.nowMs + 30_000 });
   nodes.converge();
-  touch(0, 5_000);
+  setTtl(0, 5_000);
   nodes.push(0, 1);
-  touch(1, 3_600_000);
+  setTtl(1, 3_600_000);
   nodes.nowMs += 10_000;
   nodes.sweep(0);
   nodes.push(0, 2);
