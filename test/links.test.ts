@@ -42,7 +42,9 @@ test("every relative link of a shipped page leads to a file that the package shi
     cpSync(join(root, path), join(copy, path));
   writeFileSync(join(copy, "package.json"), JSON.stringify({ ...(JSON.parse(readText("package.json")) as object), scripts: {} }));
   const listing = execFileSync("npm", ["pack", "--dry-run", "--json", "--offline"], { cwd: copy, encoding: "utf8" });
-  const [{ files, unpackedSize }] = JSON.parse(listing) as [{ files: { path: string }[]; unpackedSize: number }];
+  // A list until npm 11, and an object by package name since npm 12.
+  const packages = JSON.parse(listing) as Record<string, { files: { path: string }[]; unpackedSize: number }>;
+  const { files, unpackedSize } = Object.values(packages)[0]!;
   const shipped = files.map(({ path }) => path);
   const isShipped = (path: string): boolean => shipped.some((one) => one === path || one.startsWith(path.replace(/\/?$/, "/")));
   t.deepEqual(shipped.filter((path) => path.endsWith(".md")).sort(), pages.toSorted(), "all pages are shipped");

@@ -69,7 +69,8 @@ test("the manual: no command has a spelling that only GNU's tools or a newer bas
 });
 
 test("the project: the top level has no unexpected entries", (t) => {
-  const names = readdirSync(".").filter((name) => !/^(\..*|node_modules|dist|data|.*\.log)$/.test(name));
+  // Git ignores all others, such as the files that the manual's commands create.
+  const names = [...readText(".gitignore").matchAll(/^!\/(\w.*)/gm)].map(([, name]) => name!);
   t.is(names.sort().join(" "), "LICENSE README.md cmd examples lib package-lock.json package.json test tsconfig.json");
 });
 
