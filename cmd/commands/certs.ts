@@ -54,11 +54,13 @@ export const certs = createCommand({
         throw nodeFailure(error);
       },
     );
+    const caDays = Math.round((files.caUntilMs - Date.now()) / 86_400_000);
+    const validity = caDays < days ? `${caDays} days, until the CA expires` : `${days} days`;
     const rows = [
       [files.ca, `the CA, for --tls-ca of every node and client${files.isNew ? "" : " (unchanged)"}`],
       [files.caKey, "signs new certificates: keep it away from the nodes"],
       ...files.certificates.flatMap(({ host, cert, key }) => [
-        [cert, `for the node at ${host}, valid for ${days} days`],
+        [cert, `for the node at ${host}, valid for ${validity}`],
         [key, "its key"],
       ]),
     ];

@@ -7,6 +7,7 @@
 import { randomUUID } from "node:crypto";
 import { createClient, type NodeReport } from "../../lib/client/sdk/client.ts";
 import type { ClientError } from "../../lib/client/sdk/error.ts";
+import { TLS_REASONS } from "../../lib/net/auth/tls-reason.ts";
 import { findingsIn, PROBE_PREFIX, type Finding } from "../../lib/web/run/findings.ts";
 import { primariesIn, twoPrimaries } from "../../lib/web/run/primary.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
@@ -40,6 +41,8 @@ export interface AccessProbe {
   readonly isPrimary: boolean;
   readonly reads: Access;
   readonly writes: Access;
+  /** The node's certificate is not valid for the host of its address. */
+  readonly isMisnamed?: boolean;
 }
 
 export type Access = "open" | "closed" | "not reached";
@@ -95,6 +98,7 @@ export const doctor = createCommand({
 async function probeAccess(node: string, ca: string | undefined): Promise<AccessProbe> {
   const client = createClient({ node, ca, timeoutMs: PROBE_MS });
   const path = `/v1/kv/${PROBE_PREFIX}${randomUUID()}`;
+  let isMisnamed = false;
   const probe = async (method: string): Promise<Access> => {
     try {
       // The key does not exist, but only an authorised client gets that response.
@@ -102,6 +106,7 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
       return "open";
     } catch (error) {
       const { status, code } = ((error as Error).cause ?? {}) as Partial<ClientError>;
+      isMisnamed ||= String(error).includes(TLS_REASONS["ERR_TLS_CERT_ALTNAME_INVALID"]!);
       if (status === undefined || code === "not-a-node") return "not reached";
       // A node checks access first, so it tells only an authorised client that it cannot serve.
       return status === 401 || status === 403 ? "closed" : "open";
@@ -113,7 +118,7 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
     const [ping, primary, reads, writes] = await Promise.all([get("/ping"), get("/primary"), probe("GET"), probe("DELETE")]);
     // A proxy may pass on only the routes of clients.
     const isReached = reads !== "not reached" || ping?.text.includes('"pong"') === true;
-    return { reads, writes, isReached, isPrimary: primary?.status === 200 };
+    return { reads, writes, isReached, isMisnamed, isPrimary: primary?.status === 200 };
   } finally {
     client.close();
   }
@@ -130,7 +135,13 @@ function isCutOff({ state, why = "", address }: ClusterNode, { isReached }: Acce
 /** Returns all findings, the serious ones first. */
 function findingsOf({ cluster, access }: Examination): Finding[] {
   const nodes = cluster.nodes as readonly Examined[];
-  const findings = [...findingsIn(cluster), ...disagreements(nodes), ...oneSided(nodes), ...openAccess(nodes, access)];
+  const findings = [
+    ...findingsIn(cluster),
+    ...disagreements(nodes),
+    ...oneSided(nodes),
+    ...openAccess(nodes, access),
+    ...misnamed(nodes, access),
+  ];
   const sorted = [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
   const cutOff = nodes.filter((node) => node.isCutOff === true);
   if (cutOff.length === 0) return sorted;
@@ -204,6 +215,16 @@ function openAccess(nodes: readonly Examined[], access: Examination["access"]): 
   if (open.length === 0) return [];
   const text = "Any client that can reach them can change all data. Start them with --token-file, or without --insecure.";
   return [{ what: `Anyone can write to ${listed(open.map(nameOf))}`, isBad: true, text }];
+}
+
+/** Such a node warns too, but its peers cannot ask for its status. */
+function misnamed(nodes: readonly Examined[], access: Examination["access"]): Finding[] {
+  const failing = nodes.filter(({ address, status }) => status === undefined && access.get(address)?.isMisnamed === true);
+  return failing.map((node) => ({
+    what: `The certificate of ${nameOf(node)} is for another name`,
+    isBad: true,
+    text: `It is not valid for ${node.address}. Correct the node's --address, or run concord certs --hosts with that name.`,
+  }));
 }
 
 function isOwnMachine(address: string): boolean {

@@ -124,7 +124,7 @@ groups:
         labels: { severity: look }
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Renew it with concord certs. Nodes load new certificates without a restart."
+          description: "The log says whether it is the node's own or its CA's. Renew its own with concord certs. Nodes load new certificates without a restart."
       - alert: ConcordRenewalRefused
         expr: concord_certificate_renewal_refused == 1
         for: 10m

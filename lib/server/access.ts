@@ -94,7 +94,7 @@ export function openAccess(options: NodeAccessOptions): NodeAccess {
       const certificate = tls === undefined ? {} : { certificateUntil: new Date(tls.value.untilMs).toISOString() };
       return { access: { clusterKeys: keys?.value.length ?? 0, clients, ...certificate, refused: denials.count } };
     },
-    attention: () => [keys?.problem, tokens?.problem, tls?.problem, tls?.expiryWarning()].filter((text) => text !== undefined),
+    attention: () => [keys?.problem, tokens?.problem, tls?.problem, ...(tls?.warnings() ?? [])].filter((text) => text !== undefined),
     get certificateUntilMs() {
       return tls?.value.untilMs;
     },

@@ -156,7 +156,8 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   server.serve(app, (text) => log.write("warn", text));
   server.setOtherProtocolHandler?.(redis.accept);
   server.setGrpcHandler?.(grpc.handle);
-  access.follow(log, server, redis, { address, isClient: () => replica.membership.members().length > 0 || options.mqtt !== undefined });
+  const isClient = (): boolean => replica.membership.members().length > 0 || options.mqtt !== undefined;
+  access.follow(log, server, redis, { address, isAddressGiven: options.address !== undefined, isClient });
   runner.store.keyEvents.flags = options.notifyKeyspaceEvents ?? "";
   startTicking(node, resources, options);
 

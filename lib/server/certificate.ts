@@ -19,6 +19,8 @@ export type RenewalFault = (typeof RENEWAL_FAULTS)[number];
 export interface CertificateUser {
   /** The node's URL. */
   readonly address: string;
+  /** Without that, peers may know the node by another name. */
+  readonly isAddressGiven: boolean;
   /** Whether it connects to a peer or a broker. A single node may have a certificate that is only for servers. */
   isClient(): boolean;
 }
@@ -28,11 +30,13 @@ export interface Certificate {
   /** Why the files on disk are not in use. */
   readonly problem: string | undefined;
   readonly fault: RenewalFault | undefined;
-  /** A warning about the expiry. Undefined while the expiry is far off. */
-  expiryWarning(): string | undefined;
+  /** About a near expiry, and a name that does not match the node's address. */
+  warnings(): string[];
   follow(log: Log, user: CertificateUser, onReloaded: (renewed: TlsIdentity) => void): void;
   stop(): void;
 }
+
+const REJECTED = "peers will reject this node's certificate";
 
 const DAY_MS = 86_400_000;
 
@@ -64,6 +68,8 @@ export function openCertificate(paths: TlsPaths, everyMs?: number): Certificate 
   };
   const current = new Reloadable({ what: "the certificate", paths: [paths.cert, paths.key, paths.ca], read, everyMs });
   const daysLeft = (): number => (current.value.untilMs - Date.now()) / DAY_MS;
+  const expiry = (): string => expiryText(daysLeft(), current.value.expiringCa);
+  let misnamed: string | undefined;
   let timer: NodeJS.Timeout | undefined;
   return {
     get value() {
@@ -75,19 +81,21 @@ export function openCertificate(paths: TlsPaths, everyMs?: number): Certificate 
     get fault() {
       return current.problem === undefined ? undefined : (failedUse ?? "files");
     },
-    expiryWarning: () => (daysLeft() < WARN_DAYS[0] ? expiryText(daysLeft()) : undefined),
+    warnings: () => [...(daysLeft() < WARN_DAYS[0] ? [expiry()] : []), ...(misnamed === undefined ? [] : [misnamed])],
     follow(log, user, onReloaded) {
       let warned = Infinity;
       const checkExpiry = (): void => {
         const due = daysLeft() < 0 ? 0 : (WARN_DAYS.findLast((days) => daysLeft() < days) ?? Infinity);
-        if (due < warned) log.write("warn", expiryText(daysLeft()));
+        if (due < warned) log.write("warn", expiry());
         warned = due;
       };
       const warnIfRejected = async (): Promise<void> => {
         const failures = await failuresOf(current.value, user);
-        // Without --address, peers may know the node by another name.
         const why = failures.get("server") ?? failures.get("client");
-        if (why !== undefined && daysLeft() > 0) log.write("warn", `peers will reject this node's certificate: ${why}`);
+        if (why !== undefined && daysLeft() > 0) log.write("warn", `${REJECTED}: ${why}`);
+        const wrongName = user.isAddressGiven ? failures.get("name") : undefined;
+        misnamed = wrongName && `${REJECTED}: ${wrongName}; correct --address, or run concord certs --hosts with that name`;
+        if (misnamed !== undefined) log.write("warn", misnamed);
       };
       void warnIfRejected();
       checkExpiry();
@@ -118,9 +126,11 @@ async function failuresOf(identity: TlsIdentity, user: CertificateUser): Promise
   return new Map(failing.map((use) => [use, trial[use]!]));
 }
 
-function expiryText(daysLeft: number): string {
-  if (daysLeft < 0) return "this node's certificate has expired, so peers and clients reject it; renew it with concord certs";
+function expiryText(daysLeft: number, ca: string | undefined): string {
+  const what = ca === undefined ? "this node's certificate" : `the certificate of this node's CA (${ca})`;
+  const cure = ca === undefined ? "renew it with concord certs" : "replace it: see examples/manual/rotating-secrets.md";
+  if (daysLeft < 0) return `${what} has expired, so peers and clients reject it; ${cure}`;
   const days = Math.floor(daysLeft);
   const left = days === 0 ? `${Math.floor(daysLeft * 24)} hours` : days === 1 ? "1 day" : `${days} days`;
-  return `this node's certificate expires in ${left}; renew it with concord certs`;
+  return `${what} expires in ${left}; ${cure}`;
 }

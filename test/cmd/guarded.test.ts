@@ -150,7 +150,7 @@ test("certs: supports names and addresses, reuses the CA, and rejects invalid ho
   t.true(read("n1.example.org").verify(ca.publicKey));
 
   writeFileSync(`${out}/ca.key`, "no key");
-  t.regex((await runCommand(certs, [`--out=${out}`, "--hosts=a"])).failure, /^the CA was not created by concord certs: /);
+  t.regex((await runCommand(certs, [`--out=${out}`, "--hosts=a"])).failure, /ca\.key is not the key of a CA in /);
   t.regex(
     (await runCommand(certs, [`--out=${out}/ca.crt`, "--hosts=a"])).failure,
     /cannot be written: (a file of that name exists|a part of its path is not a folder)$/,

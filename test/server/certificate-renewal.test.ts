@@ -1,15 +1,19 @@
 /** A node tries a renewed certificate before it uses it. The certificates here are those that other CAs issue. */
 import { webcrypto } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as x509 from "@peculiar/x509";
 import test, { type ExecutionContext } from "ava";
+import { certs } from "../../cmd/commands/certs.ts";
 import { doctor } from "../../cmd/commands/doctor.ts";
+import { readTlsFiles } from "../../lib/net/auth/tls-files.ts";
+import { tryCertificate } from "../../lib/net/auth/tls-trial.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { createClient } from "../support/patience.ts";
-import { secretFolder } from "../support/secrets.ts";
+import { freePort } from "../support/ports.ts";
+import { certificatesFor, secretFolder } from "../support/secrets.ts";
 import { compared, someOf } from "../support/explained.ts";
 
 const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
@@ -20,13 +24,18 @@ interface Issued {
   readonly keys: webcrypto.CryptoKeyPair;
 }
 
-async function issue(subject: string, issuer: Issued | undefined, extensions: x509.Extension[], fromMs = Date.now() - DAY_MS) {
+async function issue(
+  subject: string,
+  issuer: Issued | undefined,
+  extensions: x509.Extension[],
+  { fromMs = Date.now() - DAY_MS, days = 90 },
+) {
   const keys = await webcrypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, true, ["sign", "verify"]);
   const cert = await x509.X509CertificateGenerator.create({
     subject: `CN=${subject}`,
     issuer: issuer?.cert.subject ?? `CN=${subject}`,
     notBefore: new Date(fromMs),
-    notAfter: new Date(Date.now() + 90 * DAY_MS),
+    notAfter: new Date(Date.now() + days * DAY_MS),
     signingAlgorithm: { name: "ECDSA", hash: "SHA-256" },
     publicKey: keys.publicKey,
     signingKey: (issuer?.keys ?? keys).privateKey,
@@ -35,11 +44,12 @@ async function issue(subject: string, issuer: Issued | undefined, extensions: x5
   return { cert, keys };
 }
 
-const issueCa = (name: string, issuer?: Issued) => issue(name, issuer, [new x509.BasicConstraintsExtension(true, undefined, true)]);
+const issueCa = (name: string, issuer?: Issued, days = 365) =>
+  issue(name, issuer, [new x509.BasicConstraintsExtension(true, undefined, true)], { days });
 
 function issueLeaf(ca: Issued, { usages = [serverAuth, clientAuth], host = "localhost", fromMs = Date.now() - DAY_MS } = {}) {
   const names = new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host }]);
-  return issue("node", ca, [new x509.ExtendedKeyUsageExtension(usages), names], fromMs);
+  return issue("node", ca, [new x509.ExtendedKeyUsageExtension(usages), names], { fromMs });
 }
 
 const pemOf = (chain: readonly Issued[]): string => chain.map(({ cert }) => `${cert.toString("pem")}\n`).join("");
@@ -122,4 +132,60 @@ test("a renewal that is not valid yet is loaded once it is, without another chan
   await logs(node, RELOADED);
   // A certificate counts in whole seconds.
   t.true(...compared(Date.now(), ">=", Math.floor(fromMs / 1_000) * 1_000));
+});
+
+test("the metric, the log and doctor name the first certificate to expire, from the leaf to the root", async (t) => {
+  const [root, brief] = [await issueCa("root"), await issueCa("brief root", undefined, 2.5)];
+  const [intermediate, lasting] = [await issueCa("brief intermediate", root, 2.5), await issueCa("lasting", brief)];
+  for (const [name, chain, trusted] of [
+    ["brief intermediate", [await issueLeaf(intermediate), intermediate], [root]],
+    ["brief intermediate", [await issueLeaf(intermediate)], [intermediate, root]],
+    ["brief root", [await issueLeaf(lasting), lasting], [root, brief]],
+    [undefined, [await issueLeaf(root)], [brief, root]],
+  ] as const) {
+    const node = await startWith(t, chain, trusted);
+    const client = createClient({ node: node.address, ca: pemOf(trusted) });
+    t.teardown(() => client.close());
+    const seconds = /^concord_certificate_expiry_timestamp_seconds (\d+)/m.exec((await client.request("GET", "/metrics")).text)![1];
+    t.is(Math.floor((Number(seconds) * 1_000 - Date.now()) / DAY_MS), name === undefined ? 89 : 2);
+    const warning = new RegExp(`the certificate of this node's CA \\(CN=${name}\\) expires in 2 days; replace it`, "i");
+    if (name !== undefined) await logs(node, warning);
+    const report = await runCommand(doctor, [`--node=${node.address}`, `--tls-ca=${node.tls.ca}`, "--json"]);
+    t.is(warning.test(report.stdout), name !== undefined, report.stdout);
+  }
+});
+
+test("a certificate for another host than --address is named by its node, and by doctor at a peer", async (t) => {
+  const [root, port] = [await issueCa("root"), await freePort()];
+  const peer = await startWith(t, [await issueLeaf(root)], [root]);
+  const options = { port, address: `https://localhost:${port}`, name: "wrong", peers: [peer.address] };
+  const node = await startWith(t, [await issueLeaf(root, { host: "other.example.org" })], [root], options);
+  await logs(node, /^peers will reject this node's certificate: it is not valid for localhost.*correct --address/);
+  await until("the peer knows the node", () => peer.kv.status().peers.some(({ name }) => name === "wrong"), [node, peer]);
+  const examine = () => runCommand(doctor, [`--node=${peer.address}`, `--tls-ca=${peer.tls.ca}`]);
+  const report = await examine();
+  t.regex(report.stdout, /^! The certificate of wrong is for another name$/m);
+  t.is(report.exitCode, 1);
+  await node.install([await issueLeaf(root)]);
+  await logs(node, RELOADED);
+  t.notRegex((await examine()).stdout, /is for another name\n|peers will reject/);
+});
+
+test("concord certs overwrites a certificate only with one that its CA file accepts", async (t) => {
+  const [own, other] = [await certificatesFor(t, ["localhost"]), await certificatesFor(t, [])];
+  const paths = own.paths("localhost");
+  const renew = (folder: string) => runCommand(certs, [`--out=${folder}`, "--hosts=localhost"]);
+  writeFileSync(paths.ca, readFileSync(other.paths("").ca, "utf8") + readFileSync(paths.ca, "utf8"));
+  t.is((await renew(own.folder)).exitCode, 0);
+  const renewed = readTlsFiles(paths);
+  t.like(await tryCertificate(renewed, "localhost"), { server: undefined, client: undefined });
+
+  copyFileSync(other.paths("").ca, paths.ca);
+  const refusal = await renew(own.folder);
+  t.regex(refusal.failure, /ca\.key is not the key of a CA in .*ca\.crt, so nothing was written/);
+  t.like(readTlsFiles(paths), { cert: renewed.cert, key: renewed.key });
+
+  const madeAgo = (days: number) => certificatesFor(t, [], { nowMs: Date.now() - days * DAY_MS });
+  t.regex((await renew((await madeAgo(3_651)).folder)).failure, /the CA in .* expired on/);
+  t.regex((await renew((await madeAgo(3_640)).folder)).stdout, /valid for 10 days, until the CA expires/);
 });

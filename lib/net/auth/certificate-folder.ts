@@ -4,6 +4,7 @@
  * An existing CA is reused, so repeating the call renews the certificates, and calling it with a new host adds a node. Each file is
  * replaced atomically, so a running node never reads a partial file.
  */
+import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileError } from "../../core/system-errors.ts";
@@ -12,6 +13,7 @@ import { syncFolder } from "../../storage/fsync.ts";
 import { makeFolders } from "../../storage/make-folders.ts";
 import { createCa, createCertificate, validFor, type CertificateTexts } from "./certificates.ts";
 import { invalid, readTextFile } from "./secret-file.ts";
+import { certificatesIn, expiryOf, readTlsCa } from "./tls-files.ts";
 
 export interface CertificateFiles {
   readonly host: string;
@@ -24,6 +26,8 @@ export interface CertificateFolder {
   readonly caKey: string;
   /** True if this call created the CA. */
   readonly isNew: boolean;
+  /** No certificate outlasts it. */
+  readonly caUntilMs: number;
   readonly certificates: readonly CertificateFiles[];
 }
 
@@ -49,7 +53,7 @@ export async function fillCertificateFolder(
     const ca = join(folder, "ca.crt");
     const caKey = join(folder, "ca.key");
     const isNew = !existsSync(ca) && !existsSync(caKey);
-    const texts = isNew ? await createCa(validFor(CA_DAYS, nowMs)) : readCa(ca, caKey);
+    const texts = isNew ? await createCa(validFor(CA_DAYS, nowMs)) : readCa(ca, caKey, nowMs);
     if (isNew) await writePair(ca, caKey, texts);
     const certificates: CertificateFiles[] = [];
     for (const names of hosts) {
@@ -59,19 +63,37 @@ export async function fillCertificateFolder(
       await writePair(files.cert, files.key, await createCertificate(texts, names, validFor(days, nowMs)));
       certificates.push(files);
     }
-    return { ca, caKey, isNew, certificates };
+    return { ca, caKey, isNew, caUntilMs: expiryOf(certificatesIn(texts.cert)[0]!), certificates };
   } catch (error) {
     const { syscall, path = folder } = error as NodeJS.ErrnoException;
     throw syscall === undefined ? error : fileError(path, error);
   }
 }
 
-function readCa(ca: string, caKey: string): CertificateTexts {
+/** Throws `invalid` unless this CA can sign a certificate that nodes accept, so that no good one is overwritten. */
+function readCa(ca: string, caKey: string, nowMs: number): CertificateTexts {
   for (const path of [ca, caKey]) {
     if (!existsSync(path))
       throw invalid(`${path} is missing, but the CA's other file exists: restore it, or repeat the command with another folder`);
   }
-  return { cert: readTextFile(ca, "the CA's certificate", "anybody"), key: readTextFile(caKey, "the CA's key", "owner") };
+  const key = readTextFile(caKey, "the CA's key", "owner");
+  // While a CA is being replaced, the file has two.
+  const own = certificatesIn(readTlsCa(ca)).filter((one) => one.ca && isKeyOf(one, key));
+  if (own.length === 0)
+    throw invalid(
+      `${caKey} is not the key of a CA in ${ca}, so nothing was written: copy ca.key from the folder in which that CA was made`,
+    );
+  const valid = own.find((one) => expiryOf(one) > nowMs);
+  if (valid !== undefined) return { cert: valid.toString(), key };
+  throw invalid(`the CA in ${ca} expired on ${own[0]!.validTo}, so nothing was written: make a new one in another folder`);
+}
+
+function isKeyOf(certificate: X509Certificate, key: string): boolean {
+  try {
+    return certificate.checkPrivateKey(createPrivateKey(key));
+  } catch {
+    return false;
+  }
 }
 
 async function writePair(cert: string, key: string, texts: CertificateTexts): Promise<void> {

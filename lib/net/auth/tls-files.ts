@@ -22,8 +22,10 @@ export interface TlsTexts {
 }
 
 export interface TlsIdentity extends TlsTexts {
-  /** When the certificate or the last of the CA certificates expires, whichever is earlier. */
+  /** When the first certificate expires, from the node's own to the root. */
   readonly untilMs: number;
+  /** The subject of that certificate, unless it is the node's own. */
+  readonly expiringCa: string | undefined;
 }
 
 export const TLS_VERSION_MIN = "TLSv1.3";
@@ -35,7 +37,16 @@ export function readTlsFiles(paths: TlsPaths): TlsIdentity {
   const ca = readTlsCa(paths.ca);
   try {
     createSecureContext({ cert, key, ca, minVersion: TLS_VERSION_MIN });
-    return { cert, key, ca, untilMs: Math.min(expiryOf(new X509Certificate(cert)), Math.max(...certificatesIn(ca).map(expiryOf))) };
+    const chain = chainOf(certificatesIn(cert), certificatesIn(ca));
+    // At a tie the CA counts, because a renewal cannot outlast it.
+    const first = chain.reduce((earliest, one) => (expiryOf(one) <= expiryOf(earliest) ? one : earliest));
+    return {
+      cert,
+      key,
+      ca,
+      untilMs: expiryOf(first),
+      expiringCa: first.raw.equals(chain[0]!.raw) ? undefined : first.subject.replaceAll("\n", ", "),
+    };
   } catch (error) {
     throw invalid(`${paths.cert} and ${paths.key} are not a matching certificate and key in PEM format: ${reasonOf(error)}`);
   }
@@ -52,13 +63,25 @@ export function readTlsCa(path: string): string {
   }
 }
 
+/** Adds the issuers from the CA file. Of several that can replace each other, the longest-lived counts. */
+function chainOf(presented: readonly X509Certificate[], trusted: readonly X509Certificate[]): X509Certificate[] {
+  const longestFirst = trusted.toSorted((a, b) => expiryOf(b) - expiryOf(a));
+  const chain = new Set(presented);
+  for (const one of chain) {
+    const issuer = longestFirst.find((ca) => one.checkIssued(ca) && one.verify(ca.publicKey));
+    if (issuer !== undefined) chain.add(issuer);
+  }
+  // If none is an issuer, the file still serves to check the peers.
+  return chain.size > presented.length ? [...chain] : [...chain, longestFirst[0]!];
+}
+
 /** X509Certificate only parses the first certificate of a file. */
-function certificatesIn(pem: string): X509Certificate[] {
+export function certificatesIn(pem: string): X509Certificate[] {
   const texts = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [pem];
   return texts.map((text) => new X509Certificate(text));
 }
 
-function expiryOf({ validTo }: X509Certificate): number {
+export function expiryOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 

@@ -310,7 +310,7 @@ function processMetrics({ version, node, isReady, certificateUntilMs, renewalFau
     {
       kind: "gauge",
       name: "concord_certificate_expiry_timestamp_seconds",
-      help: "Expiry time of this node's certificate or its CA, whichever is earlier, in Unix seconds.",
+      help: "The earliest expiry time from this node's certificate to its root CA, in Unix seconds.",
       read: () => samplesOf(certificateUntilMs()),
     },
     {
