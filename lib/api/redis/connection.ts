@@ -12,6 +12,7 @@ import type { Log } from "../../core/ports.ts";
 import type { Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
 import { checkArity, effectOf, type Command, type Effect, type CommandContext } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
+import { forReader } from "../commands/scripting/commands.ts";
 import { argumentsIn, parseDatabase } from "../commands/databases.ts";
 import { mayJoin } from "../commands/routing/in-order.ts";
 import { Pipeline } from "../commands/routing/pipeline.ts";
@@ -65,7 +66,7 @@ const SESSION_TABLE: ReadonlyMap<string, SessionCommand> = new Map(SESSION_COMMA
 const QUEUED_SESSION_COMMANDS = new Set(["PING", "ECHO", "UNWATCH", "SELECT"]);
 
 /** Commands of the shared table that touch no key. */
-const WITHOUT_DATABASE = new Set(["PUBLISH", "SCRIPT", "TIME"]);
+const WITHOUT_DATABASE = new Set(["PUBLISH", "SCRIPT", "SCRIPT_RO", "TIME"]);
 
 /** These words start lines of an HTTP request. A web page could send one with Redis commands in its body. */
 const HTTP_WORDS = new Set(["POST", "HOST:"]);
@@ -395,7 +396,7 @@ export class Connection implements Session, Subscriber, Client {
   #begin([word, ...args]: readonly Buffer[]): boolean {
     this.#begunMs = performance.now();
     const name = word!.toString("latin1").toUpperCase();
-    const command = COMMANDS.get(name);
+    const command = this.#login.isReader ? forReader(COMMANDS, name, args) : COMMANDS.get(name);
     if (this.about.mode === "sentinel" && !this.about.commands.has(name) && !HTTP_WORDS.has(name)) {
       this.#reply(this.#errorReply(new CommandError(`ERR unknown command '${name.slice(0, 40)}': ${ONLY_SENTINEL_HINT}`)));
       return true;

@@ -63,18 +63,27 @@ export class Login {
     this.#roleSource = tokens;
   }
 
+  get isReader(): boolean {
+    return this.#currentRole() === "ro";
+  }
+
   /** Throws CommandError. */
   check(needed: "read" | "write"): void {
-    if (this.#access?.tokens === undefined) return;
+    const role = this.#currentRole();
+    if (role === undefined) throw new CommandError("NOAUTH Authentication required: send AUTH TOKEN");
+    if (role === "ro" && needed === "write") {
+      throw new CommandError("NOPERM this token is read-only: use one that the token file lists with rw");
+    }
+  }
+
+  #currentRole(): Role | undefined {
+    if (this.#access?.tokens === undefined) return "rw";
     const tokens = this.#access.tokens();
     if (tokens !== this.#roleSource) {
       this.#roleSource = tokens;
       this.#role = this.#token === undefined ? undefined : dataRoleOf(tokens, this.#token);
     }
-    if (this.#role === undefined) throw new CommandError("NOAUTH Authentication required: send AUTH TOKEN");
-    if (this.#role === "ro" && needed === "write") {
-      throw new CommandError("NOPERM this token is read-only: use one that the token file lists with rw");
-    }
+    return this.#role;
   }
 }
 

@@ -61,22 +61,33 @@ export function scriptCommands(commands: () => CommandTable): readonly Command[]
     evalCommand("EVALSHA", "sha1", "rw"),
     evalCommand("EVAL_RO", "script", "ro"),
     evalCommand("EVALSHA_RO", "sha1", "ro"),
-    {
-      name: "SCRIPT",
-      usage: "LOAD script | EXISTS sha1 ... | FLUSH | KILL",
-      count: [1, MANY],
-      effect: "change",
-      keys: NO_KEYS,
-      about: "Manages the script cache, or stops the running script",
-      run: manage,
-    },
+    SCRIPT,
   ];
 }
 
-async function manage({ scripts, values }: CommandContext, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {
+const SCRIPT: Command = {
+  name: "SCRIPT",
+  usage: "LOAD script | EXISTS sha1 ... | FLUSH | KILL",
+  count: [1, MANY],
+  effect: "change",
+  keys: NO_KEYS,
+  about: "Manages the script cache, or stops the running script",
+  run: (store, args) => manage(store, "rw", args),
+};
+
+/** Under this name it is never forwarded, so a reader compiles nothing in the writers' thread. A holder gets the text when it needs it. */
+const SCRIPT_RO: Command = { ...SCRIPT, name: "SCRIPT_RO", effect: "read", run: (store, args) => manage(store, "ro", args) };
+
+/** The command that runs for a read-only token. A script in its `_RO` form cannot write, on whichever node it runs. */
+export function forReader(commands: CommandTable, name: string, [first]: readonly Buffer[]): Command | undefined {
+  if (name === "EVAL" || name === "EVALSHA") return commands.get(`${name}_RO`);
+  return name === "SCRIPT" && /^(?:LOAD|EXISTS)$/i.test(String(first)) ? SCRIPT_RO : commands.get(name);
+}
+
+async function manage({ scripts, values }: CommandContext, role: "ro" | "rw", [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {
   const word = optionName(subcommand);
   if (word === "EXISTS") return args.map((sha1) => Number(scripts.find(sha1) !== undefined));
-  if (word === "LOAD" && args.length === 1) return (await scripts.load(args[0]!, scripts.threads.rw, scripts.budgetFor(values))).sha1;
+  if (word === "LOAD" && args.length === 1) return (await scripts.load(args[0]!, scripts.threads[role], scripts.budgetFor(values))).sha1;
   if (word === "FLUSH") scripts.flush();
   else if (word !== "KILL" || args.length > 0) throw syntaxError("SCRIPT takes LOAD, EXISTS, FLUSH and KILL");
   else if (!scripts.kill()) throw new CommandError("NOTBUSY No scripts in execution right now.");
