@@ -39,6 +39,8 @@ export interface HttpServerOptions {
   readonly tls?: TlsTexts | undefined;
   /** Idle timeout of a connection. */
   readonly idleMs?: number | undefined;
+  /** Replaces SILENT_MS, for tests. */
+  readonly silentMs?: number | undefined;
   /** How long the headers of a request may take. */
   readonly headersMs?: number | undefined;
   /** To share request metrics with another server. */
@@ -284,7 +286,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
   const streams = new PeerStreams({ app: () => handlers.app, meter, openingMsMax: headersMs, idleMs });
 
   const detector = createDetector({
-    silentMsMax: options.idleMs ?? SILENT_MS,
+    silentMsMax: options.silentMs ?? Math.max(SILENT_MS, idleMs),
     firstLineMsMax: headersMs,
     onTooSlow: (socket) => timeOut(http1, socket),
     onDetected(first, socket) {

@@ -69,9 +69,20 @@ for (const isTls of [false, true]) {
   });
 }
 
-test("a connection that stays silent is closed without a reply at the idle timeout", async (t) => {
-  const { url } = await startTestNode(t, { idleMs: 1_000 });
-  t.is((await sendRaw(url, "")).text, "");
+test("a connection that stays silent is closed without a reply", async (t) => {
+  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, silentMs: 100 });
+  t.teardown(() => server.close(0));
+  t.is((await sendRaw(server.url, "")).text, "");
+});
+
+test("a Redis client may stay silent for longer than an idle HTTP connection", async (t) => {
+  const { port } = await startTestNode(t, { idleMs: 1_000 });
+  const [silent, http] = [await open(t, port), await open(t, port)];
+  const received = readAll(silent);
+  http.write("GET /ping HTTP/1.1\r\nhost: localhost\r\n\r\n");
+  await readAll(http);
+  silent.write(PING);
+  t.is(await received, "+PONG\r\n+OK\r\n");
 });
 
 test("silent connections do not lock other clients out, and do not delay a shutdown", async (t) => {
