@@ -12,6 +12,7 @@ import { loadEnvFiles } from "./cli/env-file.ts";
 import { environmentName, readVariable, unknownVariables } from "./cli/environment.ts";
 import { ConcordError } from "../lib/core/errors.ts";
 import { fileError, systemError } from "../lib/core/system-errors.ts";
+import { flushLines, writeLine } from "../lib/runtime/log-queue.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "./cli/exit.ts";
 import { renderHelp } from "./cli/help.ts";
 import { suggest } from "./cli/suggest.ts";
@@ -80,6 +81,7 @@ const { stdin, stdout, stderr, env } = process;
 const terminal: Terminal = { stdin, stdout, stderr, env, exit: (code) => process.exit(code) };
 let exitCode: number = EXIT.done;
 let prefix = "concord";
+let isLogBlocked = false;
 
 const concord = defineCommand({
   meta: { name: "concord", description: "A replicated key-value store whose nodes compare one hash and repair what differs" },
@@ -202,7 +204,9 @@ function rootHelp(output: Terminal["stdout"]): Promise<string> {
 function report(error: unknown): void {
   const fail = (code: number, message: string): void => {
     exitCode = code;
-    stderr.write(`${createPaint(stderr)("red", `${prefix}:`)} ${printable(message, { keepLines: true })}\n`);
+    const line = `${createPaint(stderr)("red", `${prefix}:`)} ${printable(message, { keepLines: true })}\n`;
+    if (isLogBlocked) writeLine(stderr, line);
+    else stderr.write(line);
   };
   if (error instanceof Failure)
     return fail(error.exitCode, error.message.replace(/\s*\n\s*/g, " ") + (error.seeHelp ? ` (${prefix} --help)` : ""));
@@ -230,6 +234,7 @@ process.on("uncaughtExceptionMonitor", (error) => {
 });
 
 void main(process.argv.slice(2))
+  .finally(async () => (isLogBlocked = !(await flushLines())))
   .catch(report)
   // An open timer or connection must not keep the process alive.
-  .then(() => stdout.write("", exitAfterOutput));
+  .then(() => (isLogBlocked ? process.exit(exitCode) : stdout.write("", exitAfterOutput)));

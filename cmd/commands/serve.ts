@@ -7,6 +7,7 @@ import type { LogFormat } from "../../lib/runtime/log.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { accessLines } from "../cli/access-lines.ts";
 import { AGREE_ARGS, readAgree } from "../cli/agree-flags.ts";
+import { writeLine } from "../../lib/runtime/log-queue.ts";
 import { createCommand, type CommandOptions, type Sources, type Terminal, type Values } from "../cli/command.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../cli/exit.ts";
 import type { HelpGroups } from "../cli/help.ts";
@@ -287,7 +288,7 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   const agree = values.agree ?? (usesRaftVariables(env, sources) ? "true" : undefined);
   const given = { ...readOptions({ ...values, agree }), log: logOptions };
   const stop = listenForStop(() => {
-    stderr.write("concord serve: forced to stop; acknowledged writes are safe\n");
+    writeLine(stderr, "concord serve: forced to stop; acknowledged writes are safe\n");
     exit(EXIT.interrupted);
   });
   // Imported lazily, so that --help and usage errors do not load the storage engine.

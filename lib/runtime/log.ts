@@ -9,11 +9,9 @@
 import { createConsola, type ConsolaOptions, type LogObject } from "consola/core";
 import { getColor, type ColorName } from "consola/utils";
 import type { Log, LogLevel } from "../core/ports.ts";
+import { writeLine, type LogStream } from "./log-queue.ts";
 
-export interface LogStream {
-  readonly isTTY?: boolean;
-  write(text: string): unknown;
-}
+export type { LogStream };
 
 /** text: `[node1] Peer … is up`. timed: the same, preceded by the time and the level. json: one object per line. */
 export type LogFormat = "text" | "timed" | "json";
@@ -58,10 +56,9 @@ export function createLog(name: string, options: LogOptions = {}): Log {
     timed: (entry) => `${entry.date.toISOString()} ${entry.type.padEnd(LEVEL_WIDTH)} ${prefix} ${coloured(entry)}`,
     json: (entry) => JSON.stringify({ time: entry.date.toISOString(), level: entry.type, node: name, message: textOf(entry) }),
   };
+  const lineOf = (entry: LogObject): string => `${formatters[form](entry)}\n`;
   const reporter = {
-    log: (entry: LogObject) => {
-      stream.write(`${formatters[form](entry)}\n`);
-    },
+    log: (entry: LogObject) => writeLine(stream, lineOf(entry), (notice) => lineOf({ ...entry, type: "warn", args: [notice] })),
   };
   // By default consola collapses repeated lines, which would hide a flapping peer.
   const consolaOptions: Partial<ConsolaOptions> = { level: silent ? SILENT : LEVELS[level], reporters: [reporter], throttle: 0 };

@@ -8,6 +8,7 @@ import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { checkProgram } from "../../../lib/agree/member/program.ts";
 import { checkSentinelPort, checkVoters } from "../../../lib/server/primary/voter-options.ts";
 import { AGREE_ARGS, isAgreeOn, runsMember } from "../../cli/agree-flags.ts";
+import { writeLine } from "../../../lib/runtime/log-queue.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
 import { DATA_FOLDER } from "../../cli/last-command.ts";
@@ -133,12 +134,8 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
   await checkPorts(plans, pagePort);
   await checkEtcd(values);
   const paint = createPaint(stdout);
-  const print = (line: string): void => {
-    stdout.write(`${line}\n`);
-  };
-  const logError = (line: string): void => {
-    stderr.write(`concord up: ${line}\n`);
-  };
+  const print = (line: string): void => writeLine(stdout, `${line}\n`);
+  const logError = (line: string): void => writeLine(stderr, `concord up: ${line}\n`);
   for (const warning of await checkEarlierRun(plans)) logError(warning);
   print(paint("gray", `starting ${plans.length} ${plans.length === 1 ? "node" : "nodes"} …`));
   let isUp = false;
