@@ -1,11 +1,12 @@
 /** `concord backup`: downloads a backup from a running node. The file appears only once it is complete and verified. */
 import { stat } from "node:fs/promises";
+import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "../cli/exit.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
-import { createProgress } from "./files/progress.ts";
+import { createProgress, recordsIn } from "./files/progress.ts";
 import { printable } from "../cli/terminal.ts";
 import { followLinks, namesStream, toFile, toOutput, type Target } from "./files/target.ts";
 import { bytesText, counted } from "./status.ts";
@@ -49,11 +50,12 @@ export const backup = createCommand({
     let records = 0;
     const bytes = await untilInterrupted(outcome, (signal) =>
       withClient(connection, async (client) => {
+        const total = stderr.isTTY === true ? await client.status().then(recordsOfCluster, () => undefined) : undefined;
         const pieces = async function* (): AsyncGenerator<Uint8Array> {
           for await (const piece of piecesIn(client.backup({ signal }))) {
             contents.add(piece);
             records += piece.rows.length;
-            progress.show("copying", records);
+            progress.show("copying", records, total);
             yield piece.bytes;
           }
         };
@@ -70,6 +72,13 @@ export const backup = createCommand({
     throw new Failure(EXIT.needsFix, `the backup lacks ${counted(lostKeys, "key")} that the disk has lost: keep your older backups`);
   },
 });
+
+/** A node of a ring stores only its share. */
+function recordsOfCluster(status: NodeReport): number | undefined {
+  const { partitions } = status;
+  const here = recordsIn(status);
+  return here && partitions !== undefined ? (here * partitions.total) / Math.max(1, partitions.here.length) : here;
+}
 
 /** Resolves with the number of bytes. */
 async function save(file: string, pieces: AsyncIterable<Uint8Array>): Promise<number> {

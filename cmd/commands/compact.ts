@@ -3,7 +3,7 @@ import type { Client, NodeReport } from "../../lib/client/sdk/client.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure } from "../cli/exit.ts";
-import { withProgress, type OnRecords } from "./files/progress.ts";
+import { recordsIn, withProgress, type Progress } from "./files/progress.ts";
 import { bytesText } from "./status.ts";
 
 const POLL_MS = 100;
@@ -31,15 +31,16 @@ export const compact = createCommand({
 });
 
 /** Polls the status until it reports the compaction with our number, or a later one. */
-async function compactNode(client: Client, show: OnRecords): Promise<CompactionResult> {
+async function compactNode(client: Client, show: Progress["show"]): Promise<CompactionResult> {
   const number = await client.compact();
   for (let upMs = 0; ;) {
-    const { compaction, stopped, uptimeMs } = await client.status();
+    const status = await client.status();
+    const { compaction, stopped, uptimeMs } = status;
     if (compaction?.last !== undefined && compaction.last.number >= number) return compaction.last;
     if (stopped !== undefined) throw new Failure(EXIT.storage, `the node has stopped: ${stopped}`);
     if (uptimeMs < upMs) throw new Failure(EXIT.refused, "the node restarted before the compaction finished; its file is unchanged");
     upMs = uptimeMs;
-    if (compaction?.records !== undefined) show("copying", compaction.records);
+    if (compaction?.records !== undefined) show("copying", compaction.records, recordsIn(status));
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }

@@ -4,6 +4,7 @@ import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
 import { readNodeUrl } from "../cli/settings.ts";
+import { createProgress, type Progress } from "./files/progress.ts";
 import { printable } from "../cli/terminal.ts";
 import { bytesText, counted, RESULTS } from "./status.ts";
 
@@ -48,10 +49,14 @@ export const repair = createCommand({
       stdout.write(json ? `${JSON.stringify(comparison)}\n` : renderComparison(comparison, connection.node));
       return EXIT.done;
     }
+    const { show, clear } = createProgress("repair", stderr, "records");
     const onProgress = (line: string): void => {
+      clear();
       stderr.write(`${printable(line)}\n`);
     };
-    const receipt = await withClient(connection, (client) => repairToEnd(client, name, onProgress, { acceptRemovals }));
+    const receipt = await withClient(connection, (client) => repairToEnd(client, name, onProgress, { acceptRemovals, show })).finally(
+      clear,
+    );
     stdout.write(json ? `${JSON.stringify(receipt)}\n` : renderReceipt(receipt));
     if (receipt.result === "joined" || receipt.result === "behind") return EXIT.done;
     if (receipt.kept > 0) throw new Failure(EXIT.refused, keptText(receipt));
@@ -73,7 +78,7 @@ export async function repairToEnd(
   client: Pick<Client, "repair" | "status">,
   peer: string,
   onProgress: (line: string) => void,
-  { pollMs = POLL_MS, waitMinutesMax = WAIT_MINUTES_MAX, acceptRemovals = false } = {},
+  { pollMs = POLL_MS, waitMinutesMax = WAIT_MINUTES_MAX, acceptRemovals = false, show = undefined as Progress["show"] | undefined } = {},
 ): Promise<RepairReceipt> {
   const response = await client.repair(peer, { acceptRemovals });
   if (!("underWay" in response)) return response;
@@ -81,7 +86,7 @@ export async function repairToEnd(
   let lastState = "";
   let upMs = 0;
   for (;;) {
-    const { repairs, repairingWith, stopped, uptimeMs } = await client.status();
+    const { repairs, repairingWith, repairing, stopped, uptimeMs } = await client.status();
     if (uptimeMs < upMs) throw new Failure(EXIT.refused, "the node restarted before the repair finished; run the command again");
     upMs = uptimeMs;
     const receipt = repairs.find((one) => one.peer === response.peer && one.number > response.after);
@@ -94,6 +99,7 @@ export async function repairToEnd(
         `after ${waitMinutesMax} minutes ${state}; the node continues in the background: see concord status --json for the result`,
       );
     if (state !== lastState) onProgress((lastState = state));
+    if (repairing !== undefined && repairingWith === response.peer) show?.("receiving", repairing.entriesIn, repairing.entriesExpected);
     await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
 }

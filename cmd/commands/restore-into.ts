@@ -18,7 +18,7 @@ import { parsePolicyRule } from "../../lib/core/policy/names.ts";
 import { createNode } from "../../lib/server/embedded.ts";
 import { restoreBackup, type RestoreOptions } from "../../lib/storage/backup/restore.ts";
 import { filesFailure } from "../cli/exit.ts";
-import type { OnRecords } from "./files/progress.ts";
+import type { Progress } from "./files/progress.ts";
 import { WAITING } from "./files/load-parts.ts";
 import { createLoader, type Tally } from "./files/load.ts";
 
@@ -28,7 +28,7 @@ export interface RestoreInto extends Pick<RestoreOptions, "file" | "input" | "st
   readonly overwrites: boolean;
   /** Only counts what would be written. */
   readonly dryRun?: boolean;
-  readonly onProgress?: OnRecords;
+  readonly onProgress?: Progress["show"];
   /** Called with the reason when the restore has to wait for the node. */
   readonly onWait: (why: string) => void;
 }
@@ -42,7 +42,7 @@ export async function restoreInto(
   const home = await mkdtemp(join(tmpdir(), "concord-restore-"));
   try {
     const folder = join(home, "data");
-    await restoreBackup({ file, input, folder, stopping, onProgress }).catch((error: unknown) => {
+    const { keys } = await restoreBackup({ file, input, folder, stopping, onProgress }).catch((error: unknown) => {
       if (!(error instanceof ConcordError)) throw error;
       throw filesFailure(new ConcordError(error.code, error.message.replace(/name another folder$/, "$& with the variable TMPDIR")));
     });
@@ -60,7 +60,7 @@ export async function restoreInto(
           // Skip values that were already lost to disk damage when the backup was made.
           const intact = lines.filter((line) => !WAITING.test(line));
           await loader.add(intact.map((line) => parseLine(line, ++number)));
-          onProgress?.("importing", number);
+          onProgress?.("importing", number, keys);
         }
       }
       return await loader.end();

@@ -72,7 +72,7 @@ export const restore = createCommand({
     const isStdin = await namesStream(file, stdin);
     if (isStdin && stdin.isTTY === true)
       throw usageFailure("standard input is a terminal: name a file, or pipe a backup into this command");
-    const progress = createProgress("restore", stderr, "records");
+    const progress = createProgress("restore", stderr, "bytes");
     const onProgress = progress.show;
     const sourceOf = (stopping: AbortSignal) => {
       if (!isStdin) return { file, stopping, onProgress };

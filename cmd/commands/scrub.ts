@@ -6,7 +6,7 @@ import type { Client, NodeReport } from "../../lib/client/sdk/client.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure } from "../cli/exit.ts";
-import { withProgress, type OnRecords } from "./files/progress.ts";
+import { recordsIn, withProgress, type Progress } from "./files/progress.ts";
 import { scrubOf, waitingOf } from "./status.ts";
 import { createPaint } from "../cli/terminal.ts";
 
@@ -40,12 +40,13 @@ export const scrub = createCommand({
 });
 
 /** Also waits for a scrub that follows the requested one, because it may find more damage. */
-export async function scrubNode(client: Pick<Client, "scrub" | "status">, show?: OnRecords): Promise<Scrub> {
+export async function scrubNode(client: Pick<Client, "scrub" | "status">, show?: Progress["show"]): Promise<Scrub> {
   const number = await client.scrub();
   const startedMs = performance.now();
   let endedMs: number | undefined;
   for (;;) {
-    const { scrub: view, stopped } = await client.status();
+    const status = await client.status();
+    const { scrub: view, stopped } = status;
     if (stopped !== undefined) throw new Failure(EXIT.storage, `the node has stopped: ${stopped}`);
     if (view.running === undefined && (view.last?.number ?? 0) >= number) {
       endedMs ??= performance.now();
@@ -53,7 +54,7 @@ export async function scrubNode(client: Pick<Client, "scrub" | "status">, show?:
     } else if (view.running === undefined && performance.now() - startedMs > REFILL_WITHIN_MS) {
       throw new Failure(EXIT.refused, "the node is not running the requested scrub; it may have restarted");
     }
-    if (view.records !== undefined) show?.("checking", view.records);
+    if (view.records !== undefined) show?.("checking", view.records, recordsIn(status));
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }

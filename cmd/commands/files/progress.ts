@@ -1,5 +1,7 @@
 /** Standard error of a long command: messages, and on a terminal a progress line that is overwritten in place. */
+import type { NodeReport } from "../../../lib/client/sdk/client.ts";
 import { printable, type Output } from "../../cli/terminal.ts";
+import { durationText } from "../status.ts";
 
 const REDRAW_MS = 200;
 
@@ -17,7 +19,8 @@ export interface Progress {
   readonly logWait: (reason: string) => void;
 }
 
-export function createProgress(command: string, output: Output, unit = "keys"): Progress {
+/** Any unit but keys means little to a user, and is shown only if there is no total. */
+export function createProgress(command: string, output: Output, unit: "keys" | "records" | "bytes" = "keys"): Progress {
   let startedMs = performance.now();
   let lastDone = 0;
   let nextDrawMs = startedMs + FIRST_DRAW_MS;
@@ -46,17 +49,33 @@ export function createProgress(command: string, output: Output, unit = "keys"): 
       if (output.isTTY !== true || now < nextDrawMs) return;
       nextDrawMs = now + REDRAW_MS;
       isShown = true;
-      const rate = Math.round(done / ((now - startedMs) / 1_000));
-      const percent = total === undefined || total === 0 ? "" : `${Math.floor(Math.min(1, done / total) * 100)} %, `;
-      output.write(`${ERASE_LINE}${activity}: ${percent}${done.toLocaleString("en")} ${unit}, ${rate.toLocaleString("en")} a second`);
+      const parts = total === undefined || total === 0 ? [] : shareOf(done / total, now - startedMs);
+      if (unit === "keys" || parts.length === 0) parts.push(`${done.toLocaleString("en")} ${unit}`);
+      output.write(ERASE_LINE + fitted(activity, parts, output.columns || Infinity));
     },
   };
 }
 
-export type OnRecords = (activity: string, records: number) => void;
+/** A total may be an estimate, so the share stays below 100 %. */
+function shareOf(share: number, tookMs: number): string[] {
+  const percent = `${Math.min(99, Math.floor(share * 100))} %`;
+  return share === 0 || share >= 1 ? [percent] : [percent, `about ${durationText(Math.max(1_000, tookMs / share - tookMs))} left`];
+}
+
+/** A line that wraps cannot be overwritten, so the last parts give way. */
+function fitted(activity: string, parts: readonly string[], columns: number): string {
+  const lines = parts.map((_, at) => `${activity}: ${parts.slice(0, at + 1).join(", ")}`);
+  return lines.findLast((line) => line.length < columns) ?? parts[0]!.slice(0, columns - 1);
+}
+
+/** About how many records a pass over the node's data reads: each value also has one in the index. Undefined for an older node. */
+export function recordsIn({ valuesHere, compaction }: Pick<NodeReport, "valuesHere" | "compaction">): number | undefined {
+  // The file lacks the latest writes.
+  return valuesHere && valuesHere + Math.max(valuesHere, compaction?.fileRecords ?? 0);
+}
 
 /** For work on a node's stored records, of which a key has several. */
-export function withProgress<T>(command: string, output: Output, work: (onRecords: OnRecords) => Promise<T>): Promise<T> {
+export function withProgress<T>(command: string, output: Output, work: (show: Progress["show"]) => Promise<T>): Promise<T> {
   const { show, clear } = createProgress(command, output, "records");
   return work(show).finally(clear);
 }

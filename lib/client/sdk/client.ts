@@ -40,6 +40,8 @@ export type JsonValue = string | number | boolean | null | readonly JsonValue[] 
 export interface NodeReport extends NodeStatus, Partial<RingStatus> {
   /** The number of keys stored on this node. On a partitioned node, `keys` counts those of the whole cluster. Older nodes omit it. */
   readonly keysHere?: number;
+  /** The values of those keys, counting each sibling and each member of a collection. Older nodes omit it. */
+  readonly valuesHere?: number;
   /** Problems that need an operator's decision or action, one sentence each. Older nodes omit it. */
   readonly attention?: readonly string[];
   /** Why the node's copy may not stand for all the data. Older nodes omit it. */

@@ -161,6 +161,8 @@ export interface CompactionView {
   /** The size of the data file. `emptyBytes` is its unused part. */
   readonly fileBytes: number;
   readonly emptyBytes: number;
+  /** The records in the file, which stores its index in blocks. Older nodes omit it. */
+  readonly fileRecords?: number;
   /** The number of the running compaction. */
   readonly running?: number;
   /** How many records it has copied. */

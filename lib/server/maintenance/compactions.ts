@@ -95,7 +95,13 @@ export function createCompactions({ disk, clock, log, stopping, rest, scrub }: C
     view() {
       const now = currentUsage();
       if (now === undefined) return undefined;
-      return { fileBytes: now.bytes, emptyBytes: now.freeBytes, ...(running && { running: number, records }), ...(last && { last }) };
+      return {
+        fileBytes: now.bytes,
+        emptyBytes: now.freeBytes,
+        fileRecords: now.rows,
+        ...(running && { running: number, records }),
+        ...(last && { last }),
+      };
     },
     onTick() {
       const { monotonicMs } = clock.now();

@@ -85,6 +85,7 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
     merge,
     primaryName,
     keysHere: kv.stores.totals().keyCount,
+    valuesHere: kv.stores.totals().count,
     redisClients: { open: deps.redis.connections, max: REDIS_CLIENTS_MAX },
     ...parts.about(),
   });

@@ -47,7 +47,7 @@ export interface RescueOptions {
   /** Aborting it ends the rescue with the signal's reason. */
   readonly stopping: AbortSignal;
   /** Called with the number of rows that this pass has read. */
-  readonly onProgress?: (pass: "copying" | "checking", rows: number) => void;
+  readonly onProgress?: (pass: "copying" | "checking", rows: number, total?: number) => void;
 }
 
 export interface Rescued {
@@ -127,7 +127,7 @@ async function copyRows({ from, stopping, onProgress }: RescueOptions, folder: s
       for (const rows of new Salvage(file, meta).pages()) {
         stopping.throwIfAborted();
         copied += rows.length;
-        onProgress?.("copying", copied);
+        onProgress?.("copying", copied, Number(meta.mainEntries));
         yield { rows };
       }
     };
@@ -181,12 +181,14 @@ async function reviewStore(store: Storage, isWhole: boolean, rescued: Rescued, {
   let values = 0;
   let lost = 0;
   let rows = 0;
+  const meta = store.get(META);
+  const count = meta && decodeMeta(meta).count;
   for (const kind of [ENTRY, INDEX]) {
     for (const row of rowsIn(store, kind, prefixEnd(kind), false, () => PAGE_ROWS)) {
       if (++rows % (64 * PAGE_ROWS) === 0) {
         await nextRound();
         stopping.throwIfAborted();
-        onProgress?.("checking", rows);
+        onProgress?.("checking", rows, count && 2 * count);
       }
       if (row instanceof DamagedRecordError) continue;
       if (kind === ENTRY) values += decodeSiblings(row.value).length;
@@ -197,8 +199,7 @@ async function reviewStore(store: Storage, isWhole: boolean, rescued: Rescued, {
     }
   }
   rescued.values += values;
-  const meta = store.get(META);
-  if (meta === undefined ? !isWhole : values + lost < decodeMeta(meta).count) rescued.warnings.add(UNNAMED);
+  if (count === undefined ? !isWhole : values + lost < count) rescued.warnings.add(UNNAMED);
   // Without their totals, the summaries and indexes of collections are rebuilt.
   const changes: StorageChange[] = [
     { key: UNCHECKED, value: new Uint8Array(0) },

@@ -27,8 +27,8 @@ export interface RestoreOptions {
   readonly folder: string;
   /** Aborting it ends the restore with the signal's reason. */
   readonly stopping: AbortSignal;
-  /** Called with the number of rows that this pass over the backup has read. */
-  readonly onProgress?: ((pass: Pass, rows: number) => void) | undefined;
+  /** Called with the bytes that this pass over the backup has read. A pipe has no total. */
+  readonly onProgress?: ((pass: Pass, bytes: number, total?: number) => void) | undefined;
   /** Restores only a part of a partitioned cluster. */
   readonly share?: Share | undefined;
 }
@@ -133,10 +133,11 @@ async function* piecesOf(options: Source, pass: Pass): AsyncGenerator<Piece, voi
     const partition = partitionOfRow(key);
     return partition === undefined || partition % share!.of === share!.number - 1;
   };
-  let rows = 0;
+  const total = options.input === undefined ? (await stat(options.file).catch(() => undefined))?.size : undefined;
+  let bytes = 0;
   for await (const piece of readPieces(options)) {
-    rows += piece.rows.length;
-    options.onProgress?.(pass, rows);
+    bytes += piece.bytes.length;
+    options.onProgress?.(pass, bytes, total);
     stopping.throwIfAborted();
     if (piece.about !== undefined) checkFormat(piece.about, options);
     yield share === undefined ? piece : { ...piece, rows: piece.rows.filter(isInShare) };

@@ -56,6 +56,7 @@ export interface FileUsage {
   readonly bytes: number;
   /** Free pages, plus the unused space in leaf pages. */
   readonly freeBytes: number;
+  readonly rows: number;
 }
 
 /** The number of leaf pages to sample, which takes less than a millisecond. */
@@ -69,7 +70,7 @@ export function readUsage(path: string): FileUsage | undefined {
     if (meta === undefined) return undefined;
     const { pageBytes, lastPage, usedPages, leafPages } = meta;
     const freePages = lastPage + 1 - usedPages + leafPages * emptyShareOf(file, meta);
-    return { bytes: fstatSync(file).size, freeBytes: Math.floor(freePages * pageBytes) };
+    return { bytes: fstatSync(file).size, freeBytes: Math.floor(freePages * pageBytes), rows: Number(meta.mainEntries) };
   } finally {
     closeSync(file);
   }
