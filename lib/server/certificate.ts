@@ -126,6 +126,12 @@ async function failuresOf(identity: TlsIdentity, user: CertificateUser): Promise
   return new Map(failing.map((use) => [use, trial[use]!]));
 }
 
+/** The certificate for an external etcd is read only at the start. */
+export function etcdCertificateWarnings(untilMs = Infinity): string[] {
+  if (untilMs - Date.now() >= WARN_DAYS[0] * DAY_MS) return [];
+  return [`--agree-cert or its CA is valid only until ${new Date(untilMs).toISOString()}; replace it, and restart this node`];
+}
+
 function expiryText(daysLeft: number, ca: string | undefined): string {
   const what = ca === undefined ? "this node's certificate" : `the certificate of this node's CA (${ca})`;
   const cure = ca === undefined ? "renew it with concord certs" : "replace it: see examples/manual/rotating-secrets.md";

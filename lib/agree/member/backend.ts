@@ -20,6 +20,8 @@ export interface Nodes {
 export interface AgreementBackend {
   /** The same for the life of the node. Its calls fail while there is no member to answer them. */
   readonly client: EtcdClient;
+  /** When `--agree-cert` or one of its issuers expires. */
+  readonly certificateUntilMs?: number | undefined;
   /** Does one round of work, and resolves with the time until the next. Rounds do not overlap. */
   step(nodes: Nodes): Promise<number>;
   view(nodes: Nodes): AgreementView;

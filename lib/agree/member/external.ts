@@ -4,6 +4,7 @@ import { createSecureContext } from "node:tls";
 import { ConcordError } from "../../core/errors.ts";
 import type { AgreementView } from "../../core/interface/status.ts";
 import { readTextFile } from "../../net/auth/secret-file.ts";
+import { firstExpiry } from "../../net/auth/tls-files.ts";
 import { EtcdClient, type EtcdMember, type EtcdStatus } from "../client/client.ts";
 import { isEtcdError } from "../client/error.ts";
 import { DEFAULT_NAMESPACE } from "../keys/record.ts";
@@ -19,12 +20,10 @@ const CALL = { timeoutMs: 2_000 };
 /** Rejects with `invalid` if a file is unusable, or if etcd refuses the login or is too old. An etcd that is down may still come up. */
 export async function openExternal(options: AgreeOptions): Promise<AgreementBackend> {
   const { endpoints = [], loginFile } = options;
-  const client = new EtcdClient({
-    endpoints,
-    tls: readTls(options),
-    credentials: loginFile === undefined ? undefined : readLogin(loginFile),
-  });
-  const external = new External(client, options.namespace ?? DEFAULT_NAMESPACE);
+  const tls = readTls(options);
+  const client = new EtcdClient({ endpoints, tls, credentials: loginFile === undefined ? undefined : readLogin(loginFile) });
+  const untilMs = tls.cert ? firstExpiry(tls.cert, tls.ca).untilMs : undefined;
+  const external = new External(client, options.namespace ?? DEFAULT_NAMESPACE, untilMs);
   const problem = await external.check();
   if (problem === undefined) return external;
   await client.close();
@@ -35,6 +34,7 @@ const CERTIFICATE_HINT = "if etcd requires a client certificate, check --agree-c
 
 class External implements AgreementBackend {
   readonly client: EtcdClient;
+  readonly certificateUntilMs: number | undefined;
   readonly #namespace: string;
   /** Undefined also if etcd shows it only to root. The releases that do so are all new enough. */
   #status: EtcdStatus | undefined;
@@ -42,7 +42,8 @@ class External implements AgreementBackend {
   #members: readonly EtcdMember[] = [];
   #why: string | undefined;
 
-  constructor(client: EtcdClient, namespace: string) {
+  constructor(client: EtcdClient, namespace: string, certificateUntilMs: number | undefined) {
+    this.certificateUntilMs = certificateUntilMs;
     this.#namespace = namespace;
     this.client = client;
   }

@@ -37,16 +37,7 @@ export function readTlsFiles(paths: TlsPaths): TlsIdentity {
   const ca = readTlsCa(paths.ca);
   try {
     createSecureContext({ cert, key, ca, minVersion: TLS_VERSION_MIN });
-    const chain = chainOf(certificatesIn(cert), certificatesIn(ca));
-    // At a tie the CA counts, because a renewal cannot outlast it.
-    const first = chain.reduce((earliest, one) => (expiryOf(one) <= expiryOf(earliest) ? one : earliest));
-    return {
-      cert,
-      key,
-      ca,
-      untilMs: expiryOf(first),
-      expiringCa: first.raw.equals(chain[0]!.raw) ? undefined : first.subject.replaceAll("\n", ", "),
-    };
+    return { cert, key, ca, ...firstExpiry(cert, ca) };
   } catch (error) {
     throw invalid(`${paths.cert} and ${paths.key} are not a matching certificate and key in PEM format: ${reasonOf(error)}`);
   }
@@ -63,6 +54,13 @@ export function readTlsCa(path: string): string {
   }
 }
 
+export function firstExpiry(cert: string, ca: string | undefined): Pick<TlsIdentity, "untilMs" | "expiringCa"> {
+  const chain = chainOf(certificatesIn(cert), ca === undefined ? [] : certificatesIn(ca));
+  // At a tie the CA counts, because a renewal cannot outlast it.
+  const first = chain.reduce((earliest, one) => (expiryOf(one) <= expiryOf(earliest) ? one : earliest));
+  return { untilMs: expiryOf(first), expiringCa: first.raw.equals(chain[0]!.raw) ? undefined : first.subject.replaceAll("\n", ", ") };
+}
+
 /** Adds the issuers from the CA file. Of several that can replace each other, the longest-lived counts. */
 function chainOf(presented: readonly X509Certificate[], trusted: readonly X509Certificate[]): X509Certificate[] {
   const longestFirst = trusted.toSorted((a, b) => expiryOf(b) - expiryOf(a));
@@ -72,7 +70,7 @@ function chainOf(presented: readonly X509Certificate[], trusted: readonly X509Ce
     if (issuer !== undefined) chain.add(issuer);
   }
   // If none is an issuer, the file still serves to check the peers.
-  return chain.size > presented.length ? [...chain] : [...chain, longestFirst[0]!];
+  return chain.size > presented.length ? [...chain] : [...chain, ...longestFirst.slice(0, 1)];
 }
 
 /** X509Certificate only parses the first certificate of a file. */

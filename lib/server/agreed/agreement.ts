@@ -22,6 +22,7 @@ import type { Publish } from "../bulletin.ts";
 import { readMembersFile } from "../members-file.ts";
 import type { Group } from "../members.ts";
 import type { NodePart } from "../parts.ts";
+import { etcdCertificateWarnings } from "../certificate.ts";
 import { agreementMetrics } from "./metrics.ts";
 import type { NodeOptions, ServeOptions } from "../options.ts";
 
@@ -118,7 +119,8 @@ export function createAgreement(deps: AgreementDeps): Agreement {
     attention() {
       const current = view();
       const isPassing = !current.hasMajority && !outage.isLong && nodes.peers().every(({ isUp }) => isUp);
-      return backend === undefined || isPassing ? [] : problemsOf(current, backend.rivals(nodes));
+      const problems = backend === undefined || isPassing ? [] : problemsOf(current, backend.rivals(nodes));
+      return [...problems, ...etcdCertificateWarnings(backend?.certificateUntilMs)];
     },
     notReady() {
       const hasGroup = nodes.peers().some(({ isUp, report }) => isUp && (report.member?.state ?? "empty") !== "empty");

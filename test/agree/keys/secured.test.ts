@@ -8,8 +8,8 @@ import { certificatesFor, secretFile } from "../../support/secrets.ts";
 
 const merge = [{ prefix: "lock:", policy: "agreed" }] as const;
 
-async function startWithTls(t: ExecutionContext, needsCertificate: boolean) {
-  const paths = (await certificatesFor(t, ["localhost"])).paths("localhost");
+async function startWithTls(t: ExecutionContext, needsCertificate: boolean, days = 90) {
+  const paths = (await certificatesFor(t, ["localhost"], { days })).paths("localhost");
   const url = `https://127.0.0.1:${(await freePorts(1))[0]}`;
   const clientFlags = needsCertificate ? ["--client-cert-auth", `--trusted-ca-file=${paths.ca}`] : [];
   const etcd = await startEtcd(["--bcrypt-cost=4", `--cert-file=${paths.cert}`, `--key-file=${paths.key}`, ...clientFlags], url);
@@ -51,4 +51,10 @@ test("a client certificate is sent, and without one the node says why it cannot 
   await useKeys(t, { ...agree, certFile: paths.cert, keyFile: paths.key });
   const stranger = await startTestNode(t, { agree, merge });
   t.regex(await stranger.command("GET lock:a"), /CLUSTERDOWN.*certificate/s);
+});
+
+test("a client certificate needs attention a month before it expires", async (t) => {
+  const { paths, agree } = await startWithTls(t, true, 2);
+  const node = await startTestNode(t, { agree: { ...agree, certFile: paths.cert, keyFile: paths.key }, merge });
+  t.regex(await (await fetch(`${node.url}/status`)).text(), /"--agree-cert or its CA is valid only until /);
 });
