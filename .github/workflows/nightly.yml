@@ -14,13 +14,26 @@ jobs:
     timeout-minutes: 180
     # The tests install Debian's packages, and make network namespaces.
     container:
-      image: node:20-bookworm
+      image: node:24-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: npm run test:full
+
+  clients:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    # The sections install Debian's packages, and other runtimes.
+    container:
+      image: node:24-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: npm run clients
 
   campaign:
     runs-on: ubuntu-latest
@@ -33,7 +46,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 24
       # Each night has its own million seeds.
       - run: npm run sim -- ${{ matrix.mode }} --minutes=30 --from=${{ github.run_number }}000000
 
@@ -44,7 +57,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 24
       - run: npm test
 
   compose:
@@ -57,7 +70,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 24
       - run: mkdir -m 0700 secrets
       - run: node ../../cmd/concord keygen secrets/cluster.key
       - run: node ../../cmd/concord keygen --tokens secrets/tokens
