@@ -46,7 +46,13 @@ export class Vote {
 
   mayAccept(claim: Claim, nowMs: number): boolean {
     const order = compareClaims(claim, this.claim);
+    // A later primary may already have counted this node.
     if (order < 0) return false;
-    return sameClaim(claim, this.claim) || (order === 0 && this.claim.instance === NOBODY) || !this.isBound(nowMs);
+    // A promise only excludes other claims.
+    if (sameClaim(claim, this.claim)) return true;
+    // The disk keeps no instance, so after a restart this is the claim to which the earlier run may have made its promise.
+    if (order === 0 && this.claim.instance === NOBODY) return true;
+    // Until the promise ends, its holder answers reads without asking this node.
+    return !this.isBound(nowMs);
   }
 }
