@@ -65,7 +65,7 @@ export function hasIncarnationCapacity({ context, incarnation, counter }: Writer
 /** Throws `overloaded` if the next write needs a new incarnation and the context is full. */
 export function checkIncarnationCapacity(writer: Writer): void {
   if (hasIncarnationCapacity(writer)) return;
-  const message = `this node needs a new identity to write, but the limit of ${INCARNATIONS_MAX} identities is reached; write to another node`;
+  const message = `this node would be a new writer, but the limit of ${INCARNATIONS_MAX} writers is reached; write to another node, and see examples/manual/restarting.md`;
   throw new ConcordError("overloaded", message);
 }
 
@@ -73,5 +73,5 @@ export function checkIncarnationCapacity(writer: Writer): void {
 export function checkJoinCapacity(context: Context, newDots: Context): void {
   if (context.incarnationCount + newDots.incarnationCount <= INCARNATIONS_MAX) return;
   if (new Set([...context.incarnations(), ...newDots.incarnations()]).size <= INCARNATIONS_MAX) return;
-  throw new PeerFault("context", "its context holds more identities than can be remembered");
+  throw new PeerFault("context", "its context holds more writers than can be remembered");
 }

@@ -98,7 +98,7 @@ function checkIncarnations(entry: WireEntry, theirs: Siblings, context: Context)
   const unknown = new Set<Incarnation>();
   for (const { incarnation } of [...dotsOf(theirs), ...entry.gone]) if (context.highest(incarnation) === 0) unknown.add(incarnation);
   if (unknown.size > 0 && context.incarnationCount + unknown.size > INCARNATIONS_MAX) {
-    throw new ConcordError("overloaded", `over ${INCARNATIONS_MAX} identities have written here, which is the limit`);
+    throw new ConcordError("overloaded", `over ${INCARNATIONS_MAX} writers have written here, which is the limit`);
   }
 }
 

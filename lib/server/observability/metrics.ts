@@ -243,7 +243,11 @@ function repairMetrics({ counters }: MetricsDeps): Family[] {
     counter("concord_repair_removed_values_total", "Values removed by repairs because a peer had removed them.", () => repaired.dropped),
     counter("concord_push_keys_dropped_total", "Keys dropped from a full push queue and left to repair.", () => counters.pushesDropped),
     counter("concord_far_ahead_values_total", "Values received with a timestamp too far in the future.", () => counters.stampsFarAhead),
-    counter("concord_identities_renounced_total", "Times this node switched to a new writer identity.", () => counters.incarnationsRotated),
+    counter(
+      "concord_identities_renounced_total",
+      "Times this node became a new writer without a restart.",
+      () => counters.incarnationsRotated,
+    ),
   ];
 }
 
@@ -268,7 +272,7 @@ function storeMetrics({ stores, counters, file }: MetricsDeps): Family[] {
     ),
     gauge(
       "concord_context_identities",
-      "Writer identities in the context (version vector).",
+      "Writers in the context (version vector). The limit is 65,536.",
       largest((store) => store.context.incarnationCount),
     ),
     gauge(

@@ -11,5 +11,5 @@ function writers(from: number, to: number): Context {
 test("incarnations that both contexts have count once", (t) => {
   const context = writers(0, INCARNATIONS_MAX - 1);
   t.notThrows(() => checkJoinCapacity(context, writers(100, INCARNATIONS_MAX)));
-  t.throws(() => checkJoinCapacity(context, writers(100, INCARNATIONS_MAX + 1)), { message: /identities/ });
+  t.throws(() => checkJoinCapacity(context, writers(100, INCARNATIONS_MAX + 1)), { message: /writers/ });
 });
