@@ -2,7 +2,7 @@
 import { connect } from "node:net";
 import test from "ava";
 import { watchOpenFiles } from "../../lib/net/listener/open-files.ts";
-import { testOnLinux } from "../support/conditions.ts";
+import { testOnLinux } from "../support/linux.ts";
 import { freePort } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";

@@ -6,7 +6,7 @@ import { request } from "node:http";
 import { join } from "node:path";
 import test from "ava";
 import { listenForStop } from "../../cmd/cli/signals.ts";
-import { testOnLinux } from "../support/conditions.ts";
+import { testOnLinux } from "../support/linux.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { contentOf, pairs, putAll, startProcessCluster } from "../support/process-clusters.ts";

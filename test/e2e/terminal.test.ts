@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { closeSync, constants, openSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import type { ExecutionContext } from "ava";
-import { testOnLinux } from "../support/conditions.ts";
+import { testOnLinux } from "../support/linux.ts";
 import { compared, everyOf } from "../support/explained.ts";
 import { sendRaw } from "../support/http.ts";
 import { MAIN, ROOT, scriptOf } from "../support/launch.ts";

@@ -5,12 +5,12 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { put, text } from "../contract/storage-engine.ts";
-import { testOnLinux } from "../support/conditions.ts";
+import { testOnLinux } from "../support/linux.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 
 const never = new AbortController().signal;
 
-/** Calls `before` ahead of every rename until the test ends. */
+/** Calls `before` ahead of every rename until the test ends. This changes a global, so the file needs its own process. */
 function beforeRename(t: ExecutionContext, before: () => void): void {
   const { renameSync } = fs;
   fs.renameSync = (from, to) => {

@@ -6,7 +6,7 @@ import { ConcordError, type ErrorCode } from "../../lib/core/errors.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { MARKER_FILE, openFolder } from "../../lib/storage/folder.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
-import { testOnLinux } from "../support/conditions.ts";
+import { testOnLinux } from "../support/linux.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { startChild } from "./disk.ts";
 import { including } from "../support/explained.ts";

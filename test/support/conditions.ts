@@ -1,20 +1,7 @@
 /** Tests that need something of the machine that cannot be installed. Without it they are skipped by name, and fail in CI. */
 import { spawnSync } from "node:child_process";
 import { tmpdir } from "node:os";
-import test, { type ExecutionContext } from "ava";
-
-type Declare = (title: string, run: (t: ExecutionContext) => Promise<void>) => void;
-
-function serialTestIf(isMet: () => boolean, need: string): Declare {
-  return (title, run) => {
-    if (isMet()) test.serial(title, run);
-    else if (process.env["CI"] === "true") test.serial(title, (t) => t.fail(`this test needs ${need}`));
-    // oxlint-disable-next-line no-restricted-properties
-    else test.serial.skip(`${title} (needs ${need})`, run);
-  };
-}
-
-export const testOnLinux = serialTestIf(() => process.platform === "linux", "Linux");
+import { serialTestIf } from "./linux.ts";
 
 export const testWithSmallDisk = serialTestIf(() => unshareFlag() !== undefined, "Linux, and permission to mount a tmpfs, with unshare");
 

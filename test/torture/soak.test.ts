@@ -1,5 +1,5 @@
 /** The bounded version of `npm run torture -- soak`: two short rounds. */
-import { testOnLinux } from "../support/conditions.ts";
+import { testOnLinux } from "../support/linux.ts";
 import { CALM, runBounded } from "./bounded.ts";
 import { run } from "./soak.ts";
 

@@ -14,7 +14,6 @@ import { startTestNode, until } from "../../support/nodes.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 import { appResponding } from "./apps.ts";
-import { compared } from "../../support/explained.ts";
 
 const LARGE = Buffer.alloc(900_000, "xyz");
 
@@ -49,7 +48,7 @@ test("responses match those of HTTP/1.1, for sequential and concurrent requests"
     if (!one.text.includes("token")) t.true(other.bytes.equals(one.bytes), other.text.slice(0, 200));
   }
   const answers = await Promise.all(Array.from({ length: 300 }, (_, i) => ask("PUT", `/v1/kv/k${i}`, { body: String(i) })));
-  t.deepEqual(new Set(answers.map(({ status }) => status)), new Set([200, 201].filter((status) => answers[0]!.status === status)));
+  t.deepEqual(new Set(answers.map(({ status }) => status)), new Set([200]));
   t.is((await ask("GET", "/v1/kv/k299")).text, "299");
   const { text } = await ask("GET", "/metrics");
   t.regex(text, /concord_http_requests_total\{route="PUT \/v1\/\*",status="2xx"\} 301\n/);
@@ -66,7 +65,7 @@ test("with TLS, ALPN selects HTTP/2, and tokens work as over HTTP/1.1", async (t
     (await ask(method, "/v1/kv/k", { body: "1", headers: token === undefined ? {} : { authorization: `Bearer ${token}` } })).status;
   t.is(await statusWith(undefined, "PUT"), 401);
   t.is(await statusWith(READ_TOKEN, "PUT"), 403);
-  t.true(...compared(await statusWith(WRITE_TOKEN, "PUT"), "<", 300));
+  t.is(await statusWith(WRITE_TOKEN, "PUT"), 200);
   t.is(await statusWith(READ_TOKEN, "GET"), 200);
 });
 

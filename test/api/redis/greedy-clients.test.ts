@@ -7,7 +7,7 @@ import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { CLUSTER_COMMANDS } from "../../../lib/api/redis/cluster.ts";
 import { SESSION_COMMANDS } from "../../../lib/api/redis/session.ts";
 import { REPLY_BYTES_MAX } from "../../../lib/core/interface/reply-budget.ts";
-import { testOnLinux } from "../../support/conditions.ts";
+import { testOnLinux } from "../../support/linux.ts";
 import { freePort } from "../../support/ports.ts";
 import { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";

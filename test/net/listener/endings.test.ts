@@ -11,7 +11,7 @@ import type { Cluster } from "../../../lib/web/status.ts";
 import { pipeInto, startRedisServer } from "../../api/redis/compare.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { PRIMARY, range } from "../../server/primary/support.ts";
-import { testOnLinux } from "../../support/conditions.ts";
+import { testOnLinux } from "../../support/linux.ts";
 import { send } from "../../support/http.ts";
 import { logInto, startTestNode, until } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
