@@ -53,13 +53,20 @@ export class ConcordError extends Error {
   readonly operation: number | undefined;
   /** Set if the write was stored despite the error: one token per operation. Pass it with a retry to mark the retry as the same write. */
   readonly tokens: readonly string[] | undefined;
+  /** How many operations of the request are known to be stored despite the error. */
+  readonly stored: number;
 
-  constructor(code: ErrorCode, message: string, options: ErrorOptions & { operation?: number; tokens?: readonly string[] } = {}) {
+  constructor(
+    code: ErrorCode,
+    message: string,
+    options: ErrorOptions & Partial<Pick<ConcordError, "operation" | "tokens" | "stored">> = {},
+  ) {
     super(message, "cause" in options ? { cause: options.cause } : undefined);
     this.name = "ConcordError";
     this.code = code;
     this.operation = options.operation;
     this.tokens = options.tokens;
+    this.stored = options.stored ?? options.tokens?.length ?? 0;
   }
 }
 

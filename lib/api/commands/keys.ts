@@ -1,4 +1,6 @@
 /** Commands for keys of any type: deletion, expiry and listing. */
+import { BulkWrite } from "../../core/routing/bulk-write.ts";
+import { errorOfSplitWrite } from "../../core/routing/spread.ts";
 import { take } from "../../core/collections/view.ts";
 import { BINARY_KEYS } from "../../core/data/binary-keys.ts";
 import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
@@ -213,17 +215,22 @@ function flushCommand(name: string, what: string, prefixesOf: (store: CommandCon
     about: `Deletes the keys of ${what} that this node can see; the deletions replicate`,
     async run(store, [mode]) {
       if (!["", "ASYNC", "SYNC"].includes(optionName(mode))) throw syntaxError(`${name} takes ASYNC or SYNC`);
-      for (const prefix of prefixesOf(store)) await deleteAll(store, prefix);
+      const bulk = new BulkWrite();
+      try {
+        for (const prefix of prefixesOf(store)) await deleteAll(store, prefix, bulk);
+      } catch (error) {
+        throw errorOfSplitWrite([error], bulk.stored, `${bulk.stored} keys are deleted, and others may remain`);
+      }
       return OK;
     },
   };
 }
 
-async function deleteAll({ keyspace, client }: CommandContext, prefix: string): Promise<void> {
+async function deleteAll({ keyspace, client }: CommandContext, prefix: string, bulk: BulkWrite): Promise<void> {
   for (const nextPage = keyspace.pager({ prefix, ...PAGE }); ;) {
     const { entries, cursor } = await nextPage();
     const deletes = entries.map(({ key }) => ({ kind: "delete", key }) as const);
-    if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true, client });
+    if (deletes.length > 0) await bulk.add(deletes.length, 1, () => keyspace.write(deletes, { isLoose: true, client }));
     if (cursor === undefined) return;
   }
 }

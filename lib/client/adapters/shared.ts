@@ -26,6 +26,7 @@ const KEYS_MAX = 1_000;
 
 /** Returns how many of the keys existed. */
 export async function removeKeys(store: AdaptedClient, keys: readonly string[]): Promise<number> {
+  if (store.deleteMany !== undefined) return store.deleteMany(keys);
   let removed = 0;
   for (let from = 0; from < keys.length; from += KEYS_MAX) {
     const operations = keys.slice(from, from + KEYS_MAX).map((key) => ({ op: "delete", key }) as const);

@@ -102,7 +102,7 @@ const CODE_BY_STATUS: Readonly<Record<number, ClientErrorCode>> = { 401: "no-tok
 /** Parses an error response: problem details, or the `{"error":"…"}` that handlers in front of the API send. */
 export function parseErrorResponse(node: string, status: number, text: string, token?: string): ClientError {
   const body = parse(text);
-  const { type, detail, error, hint, field } = body;
+  const { type, detail, error, hint, field, stored } = body;
   const kind = typeof type === "string" ? type.replace(/^.*#/, "") : "";
   const message = typeof detail === "string" ? detail : typeof error === "string" ? error : undefined;
   if (message === undefined) return new ClientError("not-a-node", foreignResponseText(node, status), { status, node });
@@ -114,6 +114,7 @@ export function parseErrorResponse(node: string, status: number, text: string, t
     hint: asString(hint),
     field: asString(field),
     token,
+    mayBeStored: typeof stored === "number" && stored > 0,
   });
 }
 

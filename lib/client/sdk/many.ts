@@ -9,11 +9,11 @@
 import { ClientError } from "./error.ts";
 import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
 import { listFolders } from "./list.ts";
-import type { Nodes } from "./nodes.ts";
+import { withOutcome, type Nodes } from "./nodes.ts";
 import type { SessionMemory } from "./session.ts";
 import { onAbort } from "./signals.ts";
 import type { BatchOperation, BatchResult, CopiesOptions, Found, IncrementOperation, ManyCalls, SeenOfKey } from "./types.ts";
-import { toWireValue, encodeText, jsonOf, typeOf, type WireValue, type ValueCodec } from "./value.ts";
+import { bytesIn, toWireValue, jsonOf, queryOf, typeOf, type WireValue, type ValueCodec } from "./value.ts";
 
 /** A node's limit per request. */
 const KEYS_MAX = 1_000;
@@ -242,22 +242,28 @@ interface ManyDeps {
 export function createMany({ nodes, memory, readMany, batch }: ManyDeps): ManyCalls {
   const sendInBatches = async (operations: readonly BatchOperation[], options: CopiesOptions): Promise<readonly BatchResult[]> => {
     const results: BatchResult[] = [];
-    for (const part of splitIntoBatches(operations)) results.push(...(await batch(part, options)));
+    const parts = [...splitIntoBatches(operations)];
+    await inRequests(options, async (copies) => {
+      const part = parts.shift();
+      if (part !== undefined) results.push(...(await batch(part, { ...options, copies })));
+      return parts.length > 0;
+    });
     return results;
   };
 
-  const deletePrefix = async (prefix: string, { signal, copies = 1 }: CopiesOptions): Promise<number> => {
-    const base = `/v1/kv?prefix=${encodeText(prefix)}${copies === 1 ? "" : `&w=${copies}`}`;
+  const deletePrefix = async (prefix: string, options: CopiesOptions): Promise<number> => {
+    const { signal } = options;
     let deleted = 0;
     let cursor: string | undefined;
-    do {
-      const path: string = cursor === undefined ? base : `${base}&cursor=${cursor}`;
+    await inRequests(options, async (copies) => {
+      const path = `/v1/kv${queryOf({ prefix, w: copies !== 1 && copies, cursor })}`;
       const request = { method: "DELETE", path, signal, accepted: [200] } as const;
       const reply = await nodes.request({ kind: "write", request, waitsForCopies: copies > 1 });
       const response = parseJsonReply(reply) as { readonly deleted: number; readonly cursor?: string };
       deleted += response.deleted;
       cursor = response.cursor;
-    } while (cursor !== undefined);
+      return cursor !== undefined;
+    });
     return deleted;
   };
 
@@ -269,7 +275,7 @@ export function createMany({ nodes, memory, readMany, batch }: ManyDeps): ManyCa
     },
     putMany: (entries, options = {}) =>
       sendInBatches(
-        entries.map((entry) => ({ op: "put", ...entry })),
+        entries.map((entry) => ({ op: "put", ...entry, value: bytesIn(entry.value) ?? entry.value })),
         options,
       ),
     async deleteMany(keys, options = {}) {
@@ -279,6 +285,28 @@ export function createMany({ nodes, memory, readMany, batch }: ManyDeps): ManyCa
     },
     folders: (options) => listFolders(nodes, options),
   };
+}
+
+/**
+ * Calls `send` until it resolves with false. `too-few-copies` promises that the write stays, so it is thrown only after the last request.
+ * The requests after it wait for no copies, because each would time out too.
+ */
+async function inRequests({ copies = 1 }: CopiesOptions, send: (copies: number) => Promise<boolean>): Promise<void> {
+  let shortfall: ClientError | undefined;
+  for (let sent = 0, hasMore = true; hasMore; sent++) {
+    try {
+      hasMore = await send(shortfall === undefined ? copies : 1);
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error;
+      if (error.code !== "too-few-copies" || shortfall !== undefined) throw sent === 0 ? error : afterEarlierRequests(error);
+      shortfall = error;
+    }
+  }
+  if (shortfall !== undefined) throw shortfall;
+}
+
+function afterEarlierRequests(error: ClientError): ClientError {
+  return Object.assign(withOutcome(error, true), { message: `${error.message} (the earlier requests of this call are stored)` });
 }
 
 /** Reads the keys with the session's tokens, if there is a session, and records the tokens that come back. */

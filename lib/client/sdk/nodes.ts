@@ -8,6 +8,7 @@
  */
 import { ClientError, type ClientErrorDetails } from "./error.ts";
 import { exchange, parseJsonReply, openStream, type NodeRequest, type Reply, type Stream, type Transport } from "./exchange.ts";
+import { isBrowser } from "./runtime.ts";
 import type { NodeState } from "./types.ts";
 import { AS_JAVASCRIPT, type ValueCodec } from "./value.ts";
 
@@ -101,10 +102,16 @@ export function createNodes(
     codec,
     request(attempt) {
       const { request, before, check } = attempt;
+      // A repeatable write may be stored by one try, and then be refused up front by the next.
+      let mayBeStored = false;
+      const noteOutcome = (error: ClientError): ClientError => {
+        mayBeStored ||= attempt.kind !== "read" && mayBeApplied(error, attempt);
+        return error;
+      };
       const once = async (node: string): Promise<Reply> => {
         // If the preliminary request fails, nothing has been stored.
         if (before !== undefined) await exchange(transport, node, before).catch(rethrowAs(asNotApplied));
-        const reply = await exchange(transport, node, request);
+        const reply = await exchange(transport, node, request).catch(rethrowAs(noteOutcome));
         const failure = check?.(reply);
         if (failure !== undefined) throw failure;
         return reply;
@@ -121,7 +128,7 @@ export function createNodes(
       };
       const mayRetry = (error: ClientError): boolean =>
         NODE_SPECIFIC.has(error.code) && (attempt.kind !== "write" || wasNotApplied(error, attempt));
-      return tryEachNode(withReconnect, mayRetry).catch(rethrowAs((error) => withOutcome(error, attempt)));
+      return tryEachNode(withReconnect, mayRetry).catch(rethrowAs((error) => withOutcome(error, mayBeStored)));
     },
     open: (request, idleTimeoutMs) =>
       tryEachNode(
@@ -150,10 +157,14 @@ function asNotApplied(error: ClientError): ClientError {
   return new NotAppliedError(error.code, error.message, { ...detailsOf(error), mayBeStored: false });
 }
 
-/** Sets `mayBeStored` on the final error. */
-function withOutcome(error: ClientError, attempt: Attempt): ClientError {
+/** A browser resends a request when a reused connection breaks, so even a refusal may answer the second copy of a stored write. */
+function mayBeApplied(error: ClientError, attempt: Attempt): boolean {
   const isUncertain = NODE_SPECIFIC.has(error.code) || error.code === "unknown-outcome";
-  const mayBeStored = attempt.kind !== "read" && isUncertain && !wasNotApplied(error, attempt);
+  return isBrowser() || error.mayBeStored || (isUncertain && !wasNotApplied(error, attempt));
+}
+
+/** Sets `mayBeStored` on the final error. */
+export function withOutcome(error: ClientError, mayBeStored: boolean): ClientError {
   return new ClientError(error.code, error.message, { ...detailsOf(error), mayBeStored });
 }
 
@@ -162,8 +173,8 @@ function detailsOf({ status, hint, field, node, token, cause }: ClientError): Cl
 }
 
 function wasNotApplied(error: ClientError, { waitsForCopies = false }: Attempt): boolean {
-  if (error instanceof NotAppliedError || error.code === "unavailable") return true;
-  if (error.code === "unreachable") return !error.mayBeStored;
+  if (error.mayBeStored) return false;
+  if (error instanceof NotAppliedError || error.code === "unavailable" || error.code === "unreachable") return true;
   return REJECTED_UP_FRONT.has(error.code) && !waitsForCopies;
 }
 
@@ -171,8 +182,7 @@ function wasNotApplied(error: ClientError, { waitsForCopies = false }: Attempt):
 function combineFailures(failures: readonly ClientError[]): ClientError {
   const last = failures[failures.length - 1]!;
   const message = `the request failed on all ${failures.length} nodes; last error: ${last.message}`;
-  const mayBeStored = failures.some((failure) => failure.mayBeStored);
-  return new ClientError(last.code, message, { ...detailsOf(last), mayBeStored, cause: new AggregateError(failures) });
+  return new ClientError(last.code, message, { ...detailsOf(last), cause: new AggregateError(failures) });
 }
 
 /** Fetches GET /status: the node's state, its peers and its merge policies. */

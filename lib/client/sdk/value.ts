@@ -71,10 +71,10 @@ export function decodeValue(bytes: Uint8Array<ArrayBuffer>, contentType: string)
   return isJson(contentType) ? JSON.parse(new TextDecoder().decode(bytes)) : bytes;
 }
 
-/** Returns the bytes of an ArrayBuffer or of a view such as a Float32Array, otherwise undefined. */
-function bytesIn(value: unknown): Uint8Array<ArrayBuffer> | undefined {
-  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer as ArrayBuffer, value.byteOffset, value.byteLength);
-  return classOf(value) === "ArrayBuffer" ? new Uint8Array(value as ArrayBuffer) : undefined;
+/** Copies the bytes of an ArrayBuffer or of a view such as a Float32Array, because a request may be sent later. Otherwise undefined. */
+export function bytesIn(value: unknown): Uint8Array<ArrayBuffer> | undefined {
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer as ArrayBuffer, value.byteOffset, value.byteLength).slice();
+  return classOf(value) === "ArrayBuffer" ? new Uint8Array(value as ArrayBuffer).slice() : undefined;
 }
 
 /** Unlike `instanceof`, this also works for objects from another realm, such as an iframe or a test sandbox. */

@@ -10,7 +10,7 @@ import type { PolicyName } from "../policy/names.ts";
 import { COLLECTION_TYPES, type CollectionWrite } from "./collections.ts";
 import type { Increment, Put } from "./operation.ts";
 
-const TTL_MAX_MS = 100 * 366 * 86_400_000;
+export const TTL_MAX_MS = 100 * 366 * 86_400_000;
 
 /** Returns the key as a byte string. */
 export function checkKey(key: string): EntryKey {

@@ -46,7 +46,7 @@ export function parsePair(
 ): JsonOutcome<Pair> {
   const scan = startScan(text, jsonDepthMax);
   const pair = scanPair(scan, skipSpace(scan, 0), valueNeeded, 0, onMember);
-  return pair === undefined || scanEnd(scan, scan.end) < 0 ? scan.error : { ok: true, ...pair };
+  return pair === undefined ? scan.error : (errorAfterPair(scan, scan.end) ?? { ok: true, ...pair });
 }
 
 /** Parses one pair, one pair per line, or an array of pairs. Keys may repeat. An error names the zero-based index of its pair. */
@@ -67,7 +67,14 @@ export function parsePairs(
     at = isArray ? scanNext(scan, scan.end, closeBracket) : nextLine(scan);
     if (at < 0) return scan.error;
   }
-  return scanEnd(scan, at) < 0 ? scan.error : { ok: true, pairs };
+  return errorAfterPair(scan, at) ?? { ok: true, pairs };
+}
+
+/** Undefined if the text ends here. */
+function errorAfterPair(scan: Scan, at: number): JsonError | undefined {
+  if (scanEnd(scan, at) >= 0) return undefined;
+  const cure = "; each pair needs its own line. curl -d @FILE removes line breaks, so use --data-binary @FILE";
+  return scan.text.charCodeAt(scan.error.at) === openBrace ? { ...scan.error, problem: scan.error.problem + cure } : scan.error;
 }
 
 /** Advances to the pair on the next line. If there is none, the text must end. */

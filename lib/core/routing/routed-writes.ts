@@ -5,8 +5,9 @@ import type { KeyOperation } from "../interface/operation.ts";
 import type { RemoteWriteOptions, Source } from "../interface/remote.ts";
 import type { Requester } from "../interface/requester.ts";
 import { KeyQueue } from "../key-queue.ts";
+import { BulkWrite, withStored } from "./bulk-write.ts";
 import type { Sources } from "./sources.ts";
-import { followMoves, gather, spread, throwIfFailed } from "./spread.ts";
+import { followMoves, gather, spread, throwIfFailed, type Parts } from "./spread.ts";
 
 export interface RoutedWriteOptions extends RemoteWriteOptions {
   readonly client: Requester;
@@ -29,8 +30,15 @@ function writeAtomically(sources: Sources, operations: Operations, options: Remo
 
 async function writeSplit(sources: Sources, operations: Operations, options: RoutedWriteOptions): Promise<KvReceipt> {
   const { isLoose = false, withValues = false } = options;
-  const parts = await spread(sources, operations, { isLoose, bytesOf }, (source, some) => source.write(some, options));
-  throwIfFailed(parts, "write");
+  const bulk = new BulkWrite();
+  const sent = await spread(sources, operations, { isLoose, bytesOf }, (source, some) =>
+    bulk.add(some.length, options.copies, (copies) => source.write(some, { ...options, copies })),
+  );
+  throwIfFailed(sent, "write");
+  if (bulk.shortfall !== undefined)
+    throw sent.done.length === 1 ? bulk.shortfall : withStored(bulk.shortfall, bulk.stored, `all ${bulk.stored} operations are stored`);
+  // Only a shortfall leaves a part without its receipt.
+  const parts = sent as Parts<KvReceipt>;
   if (parts.done.length === 1) return parts.done[0]!.result;
   return {
     changed: gather(parts, ({ changed }) => changed),
@@ -38,7 +46,7 @@ async function writeSplit(sources: Sources, operations: Operations, options: Rou
     tags: gather(parts, ({ tags }) => tags),
     collections: gather(parts, ({ collections = [] }) => collections),
     values: withValues ? gather(parts, ({ values = [] }) => values) : undefined,
-    copies: Math.min(...parts.done.map(({ result }) => result.copies)),
+    copies: bulk.copies,
   };
 }
 

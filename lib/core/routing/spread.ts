@@ -1,6 +1,7 @@
 /** Divides a request among the sources of its keys, and follows keys that move while it runs. */
 import { ConcordError, type ErrorCode } from "../errors.ts";
 import { isLinearizable, type MaybePromise, type Source } from "../interface/remote.ts";
+import { withStored } from "./bulk-write.ts";
 import type { Sources } from "./sources.ts";
 
 /** A key was used on a node that does not store it. Nothing was written, so the request can be routed again. */
@@ -118,7 +119,7 @@ function cutToLimits({ limits }: Source, positions: number[], bytesAt: (position
 function renumbered(error: unknown, positions: readonly number[]): unknown {
   if (!(error instanceof ConcordError)) return error;
   const operation = error.operation === undefined ? undefined : positions[error.operation];
-  return new ConcordError(error.code, error.message, { cause: error, ...(operation !== undefined && { operation }) });
+  return new ConcordError(error.code, error.message, { cause: error, operation, stored: error.stored });
 }
 
 /** Puts the per-item results of the calls back into the order of the request. */
@@ -139,13 +140,13 @@ export function throwIfFailed({ done, failed }: Parts<unknown>, effect: "read" |
 }
 
 /** The error of a write of which `stored` operations have succeeded. If any have, the error never looks repeatable. */
-export function errorOfSplitWrite(errors: readonly unknown[], stored: number): unknown {
+export function errorOfSplitWrite(errors: readonly unknown[], stored: number, words?: string): unknown {
   const unexpected = errors.find((error) => !(error instanceof ConcordError));
   if (unexpected !== undefined) return unexpected;
   const known = errors as readonly ConcordError[];
   const worst = known.find(({ code }) => code === "unknown-outcome") ?? known.find(({ code }) => !REPEATABLE.has(code)) ?? known[0]!;
-  if (stored === 0) return worst;
-  const message = `${worst.message} (the write was split among nodes, and ${stored} of its operations are stored)`;
-  const at = worst.operation === undefined ? {} : { operation: worst.operation };
-  return new ConcordError(REPEATABLE.has(worst.code) ? "unknown-outcome" : worst.code, message, { cause: worst, ...at });
+  const total = known.reduce((sum, error) => sum + error.stored, stored);
+  if (total === 0 || (stored === 0 && known.length === 1)) return worst;
+  const error = REPEATABLE.has(worst.code) ? new ConcordError("unknown-outcome", worst.message, { operation: worst.operation }) : worst;
+  return withStored(error, total, words ?? `the write was split among nodes, and ${total} of its operations are stored`);
 }

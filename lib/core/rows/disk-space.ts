@@ -60,6 +60,6 @@ export function checkDiskSpace(storage: StorageReader, { key, record }: WireEntr
 export function diskFull(node: string): ConcordError {
   return new ConcordError(
     "disk-full",
-    `the disk of ${node} has no space for the value; nothing was changed. Delete some keys, or free disk space`,
+    `the disk of ${node} has no space for the value, and has not stored it. Delete some keys, or free disk space`,
   );
 }

@@ -92,6 +92,8 @@ export interface ErrorDetails {
   readonly hint?: string | undefined;
   /** Covers a write that is stored although the request failed. */
   readonly token?: string | undefined;
+  /** How many of the request's writes are stored although it failed. */
+  readonly stored?: number | undefined;
 }
 
 /** Rejects a request with this status. */
@@ -114,7 +116,9 @@ export function httpErrorOf(error: unknown, more?: ErrorDetails): HttpError | un
   if (!(error instanceof ConcordError)) return undefined;
   const kind = kindOfCode(error.code);
   const token = error.tokens?.length === 1 ? error.tokens[0] : undefined;
-  return new HttpError(PROBLEM_KINDS[kind].status, error.message, { kind, token, headers: RETRYABLE.has(kind) ? RETRY : {}, ...more });
+  const details = { kind, token, stored: error.stored > 0 ? error.stored : undefined, headers: RETRYABLE.has(kind) ? RETRY : {} };
+  const hint = kind === "unavailable" && error.stored > 0 ? "A part of the request is stored. Repeat it to store the rest." : undefined;
+  return new HttpError(PROBLEM_KINDS[kind].status, error.message, { ...details, hint, ...more });
 }
 
 /** Names the field of the operation that the store has rejected. Any other error is returned as it is. */
@@ -147,9 +151,9 @@ export function formatError({ status, message, details }: HttpError, format: Err
   if (format !== "problem") {
     return { text: JSON.stringify({ [format]: message }), headers: { "content-type": "application/json", ...details.headers } };
   }
-  const { kind = kindOfStatus(status), field, token } = details;
+  const { kind = kindOfStatus(status), field, token, stored } = details;
   const { title, hint } = PROBLEM_KINDS[kind];
-  const text = JSON.stringify({ type: `/docs#${kind}`, title, status, detail: message, hint: details.hint ?? hint, field });
+  const text = JSON.stringify({ type: `/docs#${kind}`, title, status, detail: message, hint: details.hint ?? hint, field, stored });
   const headers = {
     ...details.headers,
     ...(token !== undefined && { "concord-token": token }),

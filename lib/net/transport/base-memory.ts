@@ -12,10 +12,11 @@
  * This state is bounded and is lost on restart. The result is then extra siblings, never lost data.
  */
 import { hash } from "node:crypto";
-import type { Pair } from "../../core/json/json.ts";
+import { validateJson } from "../../core/json/json.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { Put } from "../../core/interface/operation.ts";
 import { THIS_PROCESS } from "../../core/interface/requester.ts";
+import { withStored } from "../../core/routing/bulk-write.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { KeyReader } from "../../core/routing/routed-reads.ts";
 
@@ -29,7 +30,7 @@ export interface BaseMemory {
   /** Records that the peer has accepted this value. */
   recordSent(peer: string, key: string, valueText: string): void;
   /** Merges the pairs from POST /replicate. Rejects with the errors of Kv.write. */
-  merge(pairs: readonly Pair[]): Promise<void>;
+  merge(pairs: readonly Put[]): Promise<void>;
 }
 
 export function createBaseMemory(keyspace: Keyspace): BaseMemory {
@@ -39,24 +40,24 @@ export function createBaseMemory(keyspace: Keyspace): BaseMemory {
   const receivedTokens = new Map<string, string>();
 
   /** Returns undefined if the pair should be ignored. */
-  const operationOf = (kv: KeyReader, { key, valueText }: Pair): Put | undefined => {
-    const value = Buffer.from(valueText, "utf8");
+  const operationOf = (kv: KeyReader, pair: Put): Put | undefined => {
+    const { key } = pair;
     const held = kv.siblings(key);
-    const equals = (sibling: KvValue): boolean => sibling.contentType === "" && value.equals(sibling.value);
+    const equals = (sibling: KvValue): boolean => isSame(sibling, pair);
     const merged = kv.get(key);
     if (held.some(equals) || (merged !== undefined && equals(merged))) return undefined;
     const [shown] = held;
     const sentDigests = [...sent.values()].map((digests) => digests.get(key));
-    if (sentDigests.includes(digestOf(valueText))) return undefined;
-    if (shown === undefined) return { kind: "put", key, value };
+    if (sentDigests.includes(digestOf(pair.value))) return undefined;
+    if (shown === undefined) return pair;
     const token = receivedTokens.get(key);
-    if (token !== undefined) return { kind: "put", key, value, token };
-    const shownDigest = digestOf(Buffer.from(shown.value).toString("utf8"));
+    if (token !== undefined) return { ...pair, token };
+    const shownDigest = digestOf(shown.value);
     const allHaveSeen = sentDigests.length > 0 && held.length === 1 && sentDigests.every((digest) => digest === shownDigest);
-    return { kind: "put", key, value, beside: !allHaveSeen };
+    return { ...pair, beside: !allHaveSeen };
   };
 
-  const mergeBatch = async (pairs: readonly Pair[]): Promise<void> => {
+  const mergeBatch = async (pairs: readonly Put[]): Promise<void> => {
     const keys = pairs.map(({ key }) => key);
     // Such a peer cannot ask another node, so its pairs are accepted even if a node that is being filled cannot fetch their keys.
     const fetching = keyspace.fetchIfPossible(keys);
@@ -81,7 +82,10 @@ export function createBaseMemory(keyspace: Keyspace): BaseMemory {
     async merge(pairs) {
       // Keep only the last pair of each key, because a batch cannot read its own writes.
       const last = [...new Map(pairs.map((pair) => [pair.key, pair])).values()];
-      for (let from = 0; from < last.length; from += BATCH_MAX) await mergeBatch(last.slice(from, from + BATCH_MAX));
+      for (let from = 0; from < last.length; from += BATCH_MAX)
+        await mergeBatch(last.slice(from, from + BATCH_MAX)).catch((error: unknown) => {
+          throw withStored(error, from, `${from} pairs are stored`);
+        });
     },
   };
 }
@@ -97,6 +101,14 @@ function remember<T>(map: Map<string, T>, key: string, value: T): void {
   }
 }
 
-function digestOf(valueText: string): string {
-  return hash("sha1", valueText, "base64");
+/** JSON is stored with its white space, which a pair has lost. */
+function isSame(held: KvValue, { contentType = "", value }: Put): boolean {
+  if (held.contentType !== contentType) return false;
+  if (Buffer.compare(held.value, value) === 0) return true;
+  const minified = contentType === "" ? validateJson(Buffer.from(held.value).toString("utf8")) : undefined;
+  return minified?.ok === true && Buffer.from(minified.text).equals(value);
+}
+
+function digestOf(value: string | Uint8Array): string {
+  return hash("sha1", value, "base64");
 }

@@ -110,11 +110,13 @@ export type Notice = { readonly task: number } & (
 export interface SentError extends Pick<ConcordError, "message" | "operation" | "tokens"> {
   readonly code: ErrorCode;
   readonly reason: CollectionErrorReason | undefined;
+  /** Older nodes do not send it. */
+  readonly stored?: number;
 }
 
 export function sentError(error: ConcordError): SentError {
-  const { code, message, operation, tokens } = error;
-  return { code, message, operation, tokens, reason: error instanceof CollectionError ? error.reason : undefined };
+  const { code, message, operation, tokens, stored } = error;
+  return { code, message, operation, tokens, stored, reason: error instanceof CollectionError ? error.reason : undefined };
 }
 
 /** Why a node refuses the calls that were meant for another. Released nodes use the same words. */
@@ -123,9 +125,9 @@ export const WRONG_NODE = "another node has its address";
 /** Returns the result, or throws the error. */
 export function unwrap({ result, error }: CallOutcome): unknown {
   if (error === undefined) return result;
-  const { code, message, operation, tokens, reason } = error;
+  const { code, message, operation, tokens, reason, stored = tokens?.length ?? 0 } = error;
   const rebuilt = reason === undefined ? new ConcordError(code, message) : new CollectionError(reason, message);
-  throw Object.assign(rebuilt, { operation, tokens });
+  throw Object.assign(rebuilt, { operation, tokens, stored });
 }
 
 export function isWrite(call: Call | WatchCall): boolean {

@@ -7,7 +7,7 @@
 import { isUtf8 } from "node:buffer";
 import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../../../core/data/codec.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
-import { notUtf8, textOfType, bytesOver } from "../../../core/json/text.ts";
+import { notUtf8, textOfType } from "../../../core/json/text.ts";
 import { HttpError } from "../../../net/http/errors.ts";
 
 const JSON_TYPE = "application/json";
@@ -70,12 +70,6 @@ export function base64Bytes(value: unknown): Buffer | undefined {
   return bytes?.toString("base64") === value ? bytes : undefined;
 }
 
-/** Throws HttpError if the JSON text is over the size limit. */
-export function checkValue(text: string, bytesMax: number): void {
-  const bytes = bytesOver(Buffer.from(text, "utf8"), true, bytesMax);
-  if (bytes !== undefined) throw new HttpError(413, `"value" has ${bytes} bytes; the limit is ${bytesMax}`);
-}
-
 /** Throws HttpError. Pass 414 as `tooLong` for a key from the URL. */
 export function checkKey(key: string, tooLong: 413 | 414 = 413): void {
   if (key === "") throw new HttpError(400, `"key" is empty; a key has 1 to ${KEY_BYTES_MAX} bytes`);
@@ -84,7 +78,7 @@ export function checkKey(key: string, tooLong: 413 | 414 = 413): void {
 }
 
 /** About 300 years. The store accepts up to 100. */
-export const SECONDS_MAX = 1e10;
+const SECONDS_MAX = 1e10;
 
 /** Throws HttpError. */
 export function millisecondsOf(ttl: unknown): number {

@@ -1,18 +1,20 @@
 /**
- * Parses the body of POST /store: one pair, one pair per line, or an array of pairs, each optionally with a media type and a TTL. All pairs
+ * Parses the body of POST /store and POST /replicate: one pair, one pair per line, or an array of pairs, as GET /store sends them. All pairs
  * are validated before the first is written.
  *
  * Version 0.1.0 accepted and ignored unknown properties and parameters. They are still accepted, but the response lists them as ignored.
  */
-import { isUtf8 } from "node:buffer";
-import { notUtf8 } from "../../../core/json/text.ts";
-import { inPair, parsePairs, validateJson, type JsonError, type Pair } from "../../../core/json/json.ts";
-import type { Put } from "../../../core/interface/operation.ts";
+import { inPair, parsePairs, type JsonError, type Pair } from "../../../core/json/json.ts";
+import { bytesOver } from "../../../core/json/text.ts";
+import { TTL_MAX_MS } from "../../../core/interface/checks.ts";
+import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { base64Bytes, checkKey, checkValue, contentTypeOf, millisecondsOf, SECONDS_MAX } from "../exchange/value.ts";
+import { base64Bytes, checkKey, contentTypeOf, millisecondsOf } from "../exchange/value.ts";
+import { checkJson, valueIn } from "../v1/bulk/import-line.ts";
+import { putOf, replaceCollection } from "../v1/bulk/import-plan.ts";
 
 export interface ParsedWrite {
-  readonly operations: readonly Put[];
+  readonly operations: readonly KeyOperation[];
   /** Whether the response uses the format for several pairs. */
   readonly isList: boolean;
   /** Names of the ignored properties. */
@@ -25,16 +27,29 @@ interface PairOptions {
   encoding?: string;
   ttl?: string;
   expiresIn?: string;
+  merge?: string;
+  collection?: string;
+  fieldTtls?: string;
 }
 
-const KNOWN: ReadonlySet<string> = new Set(["contentType", "encoding", "ttl", "expiresIn"] satisfies (keyof PairOptions)[]);
+/** These give a value its type, as in an export. */
+const OF_TYPE = ["merge", "collection", "fieldTtls"] as const;
+
+const KNOWN: ReadonlySet<string> = new Set<keyof PairOptions>(["contentType", "encoding", "ttl", "expiresIn", ...OF_TYPE]);
+
+interface ParseOptions {
+  /** The default for pairs without their own TTL. */
+  readonly ttlMs?: number | undefined;
+  /** Another store may use our names for properties of its own. An invalid one is then ignored, not rejected. */
+  readonly isFromPeer?: boolean;
+}
 
 /** Limits on the ignored names that a response lists. */
 const IGNORED_MAX = 20;
 const NAME_CHARS_MAX = 60;
 
-/** Throws HttpError. `ttlMs` is the default for pairs without their own TTL. */
-export function operationsIn(text: string, valueBytesMax: number, ttlMs?: number): ParsedWrite {
+/** Throws HttpError. */
+export function operationsIn(text: string, valueBytesMax: number, { ttlMs, isFromPeer = false }: ParseOptions): ParsedWrite {
   const optionsByPair = new Map<number, PairOptions>();
   const ignored = new Set<string>();
   const onMember = (pair: number, name: string, member: string): void => {
@@ -42,32 +57,56 @@ export function operationsIn(text: string, valueBytesMax: number, ttlMs?: number
     const options = optionsByPair.get(pair) ?? {};
     optionsByPair.set(pair, Object.assign(options, { [name]: member }));
   };
-  const { pairs, isList } = pairsIn(text, valueBytesMax, onMember);
-  const operations = pairs.map((pair, index) => {
-    const options = optionsByPair.get(index);
-    if (options === undefined) return jsonOperation(pair, ttlMs);
-    return withPosition(isList, pair, index, () => operationOf(pair, options, ttlOf(options, ignored) ?? ttlMs, ignored));
-  });
+  const parsed = parsePairs(text, { onMember });
+  if (!parsed.ok) throw badJson(parsed);
+  const isList = parsed.pairs.length !== 1 || text.trimStart().startsWith("[");
+  const unlessInvalid = <T>(name: string, read: () => T): T | undefined => (isFromPeer ? orIgnore(ignored, [name], read) : read());
+  const read = (pair: Pair, options: PairOptions | undefined): KeyOperation => {
+    checkKey(pair.key);
+    if (options === undefined) return checkSize(jsonOperation(pair, ttlMs), valueBytesMax);
+    const ownTtlMs = unlessInvalid("ttl", () => ttlOf(options, ignored)) ?? ttlMs;
+    const put = unlessInvalid("encoding", () => operationOf(pair, options, ownTtlMs, ignored)) ?? jsonOperation(pair, ownTtlMs);
+    return typedOperationOf(put, options, valueBytesMax, ignored) ?? checkSize(put, valueBytesMax);
+  };
+  const operations = parsed.pairs.map((pair, index) => withPosition(isList, pair, index, () => read(pair, optionsByPair.get(index))));
   return { operations, isList, ignored };
 }
 
-/** Throws HttpError. */
-export function pairsIn(
-  text: string,
-  valueBytesMax: number,
-  onMember?: (pair: number, name: string, member: string) => void,
-): { readonly pairs: readonly Pair[]; readonly isList: boolean } {
-  const parsed = parsePairs(text, { onMember });
-  if (!parsed.ok) throw badJson(parsed);
-  const { pairs } = parsed;
-  const isList = pairs.length !== 1 || text.trimStart().startsWith("[");
-  for (const [index, pair] of pairs.entries()) withPosition(isList, pair, index, () => check(pair, valueBytesMax));
-  return { pairs, isList };
+/** Whether the operation writes neither a collection nor a counter. */
+export function isPlain(operation: KeyOperation): operation is Put {
+  return operation.kind === "put" && operation.parts === undefined && operation.isCounter !== true;
 }
 
-function check({ key, valueText }: Pair, valueBytesMax: number): void {
-  checkKey(key);
-  checkValue(valueText, valueBytesMax);
+function checkSize(put: Put, bytesMax: number): Put {
+  const bytes = bytesOver(put.value, (put.contentType ?? "") === "", bytesMax);
+  if (bytes === undefined) return put;
+  throw new HttpError(413, `"value" has ${bytes} bytes; the limit is ${bytesMax}`);
+}
+
+/** Undefined if the pair names no valid type. Throws HttpError. */
+function typedOperationOf(put: Put, options: PairOptions, valueBytesMax: number, ignored: Set<string>): KeyOperation | undefined {
+  const names = OF_TYPE.filter((name) => options[name] !== undefined);
+  if (names.length === 0) return undefined;
+  const value = (put.contentType ?? "") === "" ? Buffer.from(put.value).toString("utf8") : "null";
+  const members = new Map([["value", value], ...names.map((name) => [name, options[name]!] as const)]);
+  const typed = orIgnore(ignored, names, () => valueIn(members, { valueBytesMax, onIgnored: (name) => ignore(ignored, name) }));
+  if (typed?.collection === undefined && typed?.merge === undefined) return undefined;
+  const wanted = { ...typed, ttlMs: put.ttlMs };
+  if (typed.collection === undefined) return typed.merge === "counter" ? { ...put, isCounter: true } : putOf(put.key, wanted, undefined);
+  const [operation, another] = replaceCollection(put.key, typed.collection, wanted, undefined);
+  if (another !== undefined) throw new HttpError(413, "the collection has too many members for one write; use concord import");
+  return operation;
+}
+
+/** Undefined if `read` rejects the properties. */
+function orIgnore<T>(ignored: Set<string>, names: readonly string[], read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof HttpError)) throw error;
+    for (const name of names) ignore(ignored, name);
+    return undefined;
+  }
 }
 
 export function badJson({ problem, at }: JsonError): HttpError {
@@ -109,13 +148,6 @@ function operationOf(pair: Pair, options: PairOptions, ttlMs: number | undefined
   return jsonOperation(pair, ttlMs);
 }
 
-/** Throws HttpError. */
-function checkJson(bytes: Buffer): void {
-  if (!isUtf8(bytes)) throw new HttpError(400, notUtf8('"value" must be JSON but', bytes));
-  const checked = validateJson(bytes.toString("utf8"));
-  if (!checked.ok) throw new HttpError(400, `"value" is not valid JSON, which its "contentType" requires: ${checked.problem}`);
-}
-
 function jsonOperation({ key, valueText }: Pair, ttlMs: number | undefined): Put {
   return { kind: "put", key, value: Buffer.from(valueText, "utf8"), validated: true, ttlMs };
 }
@@ -133,10 +165,12 @@ function typeIn(text: string | undefined): string | undefined {
 
 /** In milliseconds; undefined if the pair has no TTL. Throws HttpError. */
 function ttlOf({ ttl = "null", expiresIn = "null" }: PairOptions, ignored: Set<string>): number | undefined {
-  if (ttl !== "null") return millisecondsOf(JSON.parse(ttl));
+  const ttlMs = ttl === "null" ? undefined : millisecondsOf(JSON.parse(ttl));
+  if (ttlMs !== undefined && ttlMs > TTL_MAX_MS) throw new HttpError(400, "the time to live must be over 0 and at most a hundred years");
+  if (ttlMs !== undefined) return ttlMs;
   if (expiresIn === "null") return undefined;
   const seconds = Number(expiresIn);
-  if (seconds > 0 && seconds < SECONDS_MAX) return seconds * 1000;
+  if (seconds > 0 && seconds * 1000 <= TTL_MAX_MS) return seconds * 1000;
   ignore(ignored, "expiresIn");
   return undefined;
 }

@@ -5,11 +5,12 @@
  * Large arrays are written a thousand pairs at a time, so that other requests can run in between.
  */
 import { ConcordError } from "../../../core/errors.ts";
-import { inPair, parsePair, type Pair } from "../../../core/json/json.ts";
+import { inPair, parsePair } from "../../../core/json/json.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
-import type { KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
-import type { Put } from "../../../core/interface/operation.ts";
+import type { KvWriteOptions } from "../../../core/interface/kv.ts";
+import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import { isLinearizable } from "../../../core/interface/remote.ts";
+import { BulkWrite, withStored } from "../../../core/routing/bulk-write.ts";
 import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing/keyspace.ts";
 import { namedHandlers, type HttpContext } from "../exchange/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
@@ -17,13 +18,14 @@ import { json, JSON_HEADERS } from "../exchange/response.ts";
 import { jsonOfParts, STREAMED_PAGE, streamPages, valueParts, type Page, type Part } from "../exchange/parts.ts";
 import { submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
-import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
+import { metadataOf } from "../v1/bulk/export.ts";
+import { badJson, ignore, isPlain, operationsIn } from "./pairs.ts";
 import { readValue, tokenIn, ttlMsIn, writeOptions } from "./parameters.ts";
 import { noteIgnored } from "../exchange/ignored.ts";
 import { checkKey } from "../exchange/value.ts";
 
 /** Merges pairs received by POST /replicate. */
-export type MergePairs = (pairs: readonly Pair[]) => Promise<void>;
+export type MergePairs = (pairs: readonly Put[]) => Promise<void>;
 
 /** Pairs per write. One write blocks the thread for about 10 ms. */
 const BATCH_PAIRS_MAX = 1_000;
@@ -41,10 +43,10 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
     async write(c) {
       const options = writeOptions(c);
       const token = tokenIn(c);
-      const { operations, isList, ignored } = operationsIn(await bodies.text(c), bodies.valueBytesMax, ttlMsIn(c));
+      const { operations, isList, ignored } = operationsIn(await bodies.text(c), bodies.valueBytesMax, { ttlMs: ttlMsIn(c) });
+      // A token belongs to one key, and to a write of a whole value.
+      if (token !== undefined && (isList || operations[0]!.kind !== "put")) noteIgnored(c, "token");
       if (isList) {
-        // A token belongs to one key.
-        if (token !== undefined) noteIgnored(c, "token");
         const copies = await writePairs(keyspace, operations, options, c);
         return json(c, { stored: operations.length, copies, ignored: ignoredIn(c, ignored) });
       }
@@ -78,44 +80,45 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
 
     // POST /replicate
     async replicate(c) {
-      const { pairs } = pairsIn(await bodies.text(c), bodies.valueBytesMax);
-      // A peer sends its old copies again and again, which would undo agreed writes.
+      const { operations, ignored: properties } = operationsIn(await bodies.text(c), bodies.valueBytesMax, { isFromPeer: true });
+      // A peer sends its old copies again and again, which would undo agreed writes. A copy of a list or a counter would count twice.
+      const isTaken = (one: KeyOperation): one is Put => isPlain(one) && !isLinearizable(keyspace.sources.of(one.key));
+      const taken = operations.filter(isTaken);
       const ignored = new Set<string>();
-      const isTaken = ({ key }: Pair): boolean => !isLinearizable(keyspace.sources.of(key));
-      for (const pair of pairs) if (!isTaken(pair)) ignore(ignored, pair.key);
-      await takePairs(pairs.filter(isTaken));
-      return json(c, { message: "Key-value pair replicated successfully", ignored: ignored.size === 0 ? undefined : [...ignored] });
+      for (const one of operations) if (!isTaken(one)) ignore(ignored, one.key);
+      for (const name of properties) ignore(ignored, name);
+      await takePairs(taken);
+      return json(c, {
+        message: "Key-value pair replicated successfully",
+        skipped: taken.length === operations.length ? undefined : operations.length - taken.length,
+        ignored: ignored.size === 0 ? undefined : [...ignored],
+      });
     },
   });
 }
 
-/** Returns how many nodes hold all of them. */
-async function writePairs(keyspace: Keyspace, all: readonly Put[], options: KvWriteOptions, c: HttpContext): Promise<number> {
-  let copies = Infinity;
+/** Returns how many nodes hold all of them. A list is not atomic, so an error says which pair failed and how many were stored. */
+async function writePairs(keyspace: Keyspace, all: readonly KeyOperation[], options: KvWriteOptions, c: HttpContext): Promise<number> {
+  const bulk = new BulkWrite();
   for (let from = 0; from < all.length; from += BATCH_PAIRS_MAX) {
     const some = all.slice(from, from + BATCH_PAIRS_MAX);
-    const isLast = from + BATCH_PAIRS_MAX >= all.length;
-    const loose = { ...options, isLoose: true };
-    const receipt = await withPosition(
-      isLast ? submitWrite(keyspace, c, some, loose) : keyspace.write(some, { ...loose, client: c.env.client }),
-      some,
-      from,
-    );
-    copies = Math.min(copies, receipt.copies);
+    const write = (copies: number) =>
+      from + some.length === all.length
+        ? submitWrite(keyspace, c, some, { copies, isLoose: true })
+        : keyspace.write(some, { copies, isLoose: true, client: c.env.client });
+    await bulk.add(some.length, options.copies, write).catch((error: unknown) => {
+      // A ring may store any part of a batch.
+      const which = [from, from + some.length].includes(bulk.stored) ? "the first " : "";
+      throw withStored(withPosition(error, some, from), bulk.stored, `${which}${bulk.stored} pairs are stored`);
+    });
   }
-  return copies === Infinity ? 1 : copies;
+  if (bulk.shortfall === undefined) return bulk.copies;
+  throw all.length === 1 ? bulk.shortfall : withStored(bulk.shortfall, all.length, `all ${all.length} pairs are stored`);
 }
 
-/** A list is not atomic, so an error must tell the client which pair failed and how many were stored. */
-async function withPosition(written: Promise<KvReceipt>, some: readonly Put[], before: number): Promise<KvReceipt> {
-  try {
-    return await written;
-  } catch (error) {
-    if (!(error instanceof ConcordError) || (before === 0 && error.operation === undefined)) throw error;
-    const { code, message, operation: at } = error;
-    const detail = at === undefined ? message : inPair(message, before + at, some[at]?.key);
-    throw new ConcordError(code, before === 0 ? detail : `${detail} (the first ${before} pairs are stored)`, { cause: error });
-  }
+function withPosition(error: unknown, some: readonly KeyOperation[], before: number): unknown {
+  if (!(error instanceof ConcordError) || error.operation === undefined) return error;
+  return new ConcordError(error.code, inPair(error.message, before + error.operation, some[error.operation]?.key), { cause: error });
 }
 
 /** The ignored properties and parameters, if there are any. */
@@ -149,15 +152,10 @@ function pagesOfPairs(keyspace: Keyspace): () => MaybePromise<Page> {
     andThen(nextPage(), ({ entries, cursor }) => {
       const parts: Part[] = [];
       for (const { key, value } of entries) {
-        parts.push(`${separator}{"key":${JSON.stringify(key)},`, ...valueParts(value), `${ttlField(value)}}`);
+        parts.push(`${separator}{"key":${JSON.stringify(key)},`, ...valueParts(value), `${metadataOf(value)}}`);
         separator = ",\n";
       }
       if (cursor === undefined) parts.push(separator === "[" ? "[]\n" : "]\n");
       return { parts, isLast: cursor === undefined };
     });
-}
-
-/** The remaining TTL, in the format that POST /store accepts. */
-function ttlField({ expiresInMs }: KvValue): string {
-  return expiresInMs === undefined ? "" : `,"ttl":${Math.max(1, expiresInMs) / 1000}`;
 }

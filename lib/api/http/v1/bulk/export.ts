@@ -184,7 +184,7 @@ function membersOf(value: KvValue, depthMax?: number): string {
 }
 
 /** Empty, or members that start with a comma. */
-function metadataOf(value: Pick<KvValue, "rule" | "collection" | "expiresInMs" | "partsExpireInMs">): string {
+export function metadataOf(value: Pick<KvValue, "rule" | "collection" | "expiresInMs" | "partsExpireInMs">): string {
   const { rule } = value;
   const ttl = expiresIn(value);
   const fields = rule === "fields" ? value.partsExpireInMs : undefined;

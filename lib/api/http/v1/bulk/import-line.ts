@@ -79,7 +79,7 @@ function siblingIn(text: string): Members {
   return members;
 }
 
-function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): WantedValue {
+export function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): WantedValue {
   for (const name of members.keys()) if (!KNOWN.has(name)) onIgnored(name);
   const { contentType, value } = bytesIn(members);
   const bytes = bytesOver(value, contentType === "", valueBytesMax);
@@ -114,7 +114,7 @@ function bytesIn(members: Members): Pick<WantedValue, "contentType" | "value"> {
   return { contentType, value: Buffer.from(text, "utf8") };
 }
 
-function checkJson(value: Uint8Array): void {
+export function checkJson(value: Uint8Array): void {
   if (!isUtf8(value)) throw new HttpError(400, notUtf8('"value" must be JSON but', value));
   const checked = validateJson(Buffer.from(value).toString("utf8"));
   if (!checked.ok) throw new HttpError(400, `"value" is not valid JSON, which its "contentType" requires: ${checked.problem}`);

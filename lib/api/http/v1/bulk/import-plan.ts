@@ -188,7 +188,7 @@ function inSlices(items: readonly MemberChange[]): (readonly MemberChange[])[] {
   );
 }
 
-function putOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition?: Condition): Put {
+export function putOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition?: Condition): Put {
   const { value, contentType, ttlMs, merge } = wanted;
   // Most operations have exactly this shape, which keeps property access fast.
   const put: Put = { kind: "put", key, value, contentType, ttlMs, validated: true, condition };

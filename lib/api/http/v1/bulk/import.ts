@@ -11,6 +11,7 @@ import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
 import { canBeWhole } from "../../../../core/interface/collections.ts";
 import { checkCollectionWrite } from "../../../../core/interface/checks.ts";
 import type { KeyOperation } from "../../../../core/interface/operation.ts";
+import { withStored } from "../../../../core/routing/bulk-write.ts";
 import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import { keyToBytes } from "../../../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX } from "../../../../core/data/reserved-keys.ts";
@@ -180,15 +181,18 @@ interface LineWrite {
 /** Throws ConcordError if the node cannot accept writes now. */
 async function writeBatch(state: ImportState, batch: LineBatch): Promise<void> {
   const { tally, onlyNew } = state;
-  const writes = await planBatch(state, batch);
-  const errors = await writeLines(state, writes);
-  for (const write of writes) {
-    const { line, wanted, found } = write;
-    const error = errors.get(write);
-    if (error === undefined) tally[found]++;
-    else if (error.code !== "condition-failed") tally.refused.push({ line, key: wanted.key, why: lineErrorMessage(error) });
-    else if (onlyNew && !isContinuation(wanted)) tally.kept++;
-    else tally.refused.push({ line, key: wanted.key, why: LACKS_EARLIER_LINES });
+  try {
+    const writes = await planBatch(state, batch);
+    const errors = await writeLines(state, writes);
+    for (const write of writes) if (!errors.has(write)) tally[write.found]++;
+    for (const [{ line, wanted }, error] of errors) {
+      if (error.code !== "condition-failed") tally.refused.push({ line, key: wanted.key, why: lineErrorMessage(error) });
+      else if (onlyNew && !isContinuation(wanted)) tally.kept++;
+      else tally.refused.push({ line, key: wanted.key, why: LACKS_EARLIER_LINES });
+    }
+  } catch (error) {
+    const stored = state.dryRun ? 0 : tally.new + tally.changed;
+    throw withStored(error, stored, `${stored} lines of this request are stored`);
   }
 }
 

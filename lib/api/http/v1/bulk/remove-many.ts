@@ -9,6 +9,7 @@ import * as v from "valibot";
 import { ConcordError } from "../../../../core/errors.ts";
 import { json } from "../../exchange/response.ts";
 import { submitWrite } from "../../exchange/submit-write.ts";
+import { BulkWrite, withStored } from "../../../../core/routing/bulk-write.ts";
 import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
 import { decodeCursor, encodeCursor, cursor as cursorSchema, PAGE_BYTES } from "../list.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
@@ -53,7 +54,7 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
       const untilMs = performance.now() + TIME_MS;
       let after = cursor === undefined ? undefined : decodeCursor(cursor, scope);
       let deleted = 0;
-      let copies = Infinity;
+      const bulk = new BulkWrite();
       // This node may lack keys that a quorum holds.
       const isCaughtUp =
         w === 1 ||
@@ -67,33 +68,38 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
         omitsMembers: true,
         ...(after === undefined ? {} : { after }),
       });
-      const options = { copies: w, isLoose: true };
       try {
         do {
           const page = await nextPage();
           after = page.cursor;
           if (page.entries.length === 0) continue;
           const deletes = page.entries.map(({ key }) => ({ kind: "delete", key }) as const);
-          const receipt = await (after === undefined
-            ? submitWrite(keyspace, c, deletes, options)
-            : keyspace.write(deletes, { ...options, client: c.env.client }));
-          deleted += receipt.changed.filter(Boolean).length;
-          copies = Math.min(copies, receipt.copies);
+          const receipt = await bulk.add(deletes.length, w, (copies) =>
+            after === undefined
+              ? submitWrite(keyspace, c, deletes, { copies, isLoose: true })
+              : keyspace.write(deletes, { copies, isLoose: true, client: c.env.client }),
+          );
+          deleted += receipt?.changed.filter(Boolean).length ?? deletes.length;
         } while (
           after !== undefined &&
-          performance.now() < untilMs &&
+          // An error has no cursor, so after a shortfall this request must delete the rest.
+          (performance.now() < untilMs || bulk.shortfall !== undefined || !isCaughtUp) &&
           !stopping.aborted &&
           !c.env.outgoing.closed &&
           (await setImmediate(true))
         );
+        if (after !== undefined && (bulk.shortfall !== undefined || !isCaughtUp)) stopping.throwIfAborted();
       } catch (error) {
-        // `unavailable` would tell the client that nothing was deleted.
-        throw error instanceof ConcordError && error.code === "unavailable" ? errorOfSplitWrite([error], deleted) : error;
+        const words = `${bulk.stored} keys are deleted, and others may remain`;
+        // `unavailable` would tell an older client that nothing was deleted.
+        if (error instanceof ConcordError && error.code === "unavailable") throw errorOfSplitWrite([error], bulk.stored, words);
+        throw withStored(error, bulk.stored, words);
       }
+      if (bulk.shortfall !== undefined) throw withStored(bulk.shortfall, bulk.stored, `all ${bulk.stored} keys are deleted`);
       if (!isCaughtUp)
         throw new ConcordError("too-few-copies", `${deleted} keys are deleted, but this node could not list the keys of ${w} nodes`);
       const next = after === undefined ? undefined : encodeCursor(after, scope);
-      return json(c, { deleted, copies: copies === Infinity ? 1 : copies, cursor: next });
+      return json(c, { deleted, copies: bulk.copies, cursor: next });
     },
   });
 }

@@ -113,7 +113,10 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
   "POST /replicate": describe(
     "Stores pairs without pushing them to peers",
     `localhost:8001/replicate -d '{"key":"hello","value":"world"}'`,
-    { description: "Stored.", schema: v.object({ message: v.string() }) },
+    {
+      description: "Stored, except for `skipped` collections, counters and agreed keys.",
+      schema: v.object({ message: v.string(), skipped: v.optional(v.number()) }),
+    },
     { description: "Nodes of the base protocol replicate with this request.", body: jsonBody(pairs), errorStatuses: [400, 413, 503] },
   ),
   "POST /key": describe(

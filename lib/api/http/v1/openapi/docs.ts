@@ -50,7 +50,7 @@ export function renderDocs({ info, paths }: OpenApi): string {
     `<p>Machine-readable version: <a href="openapi.json">openapi.json</a>.</p>`,
     table(["request", "what it does"], list),
     ...routes.map(({ method, path, route }) => renderRoute(method, path, route)),
-    `<h2 id="problems">Problems</h2><p>Errors are returned as <code>application/problem+json</code>: type, title, status, detail, hint, field.</p>`,
+    `<h2 id="problems">Problems</h2><p>Errors are returned as <code>application/problem+json</code>: type, title, status, detail, hint, field, stored.</p>`,
     table(["type", "status", "title", "what to do"], Object.entries(PROBLEM_KINDS).map(problemRow)),
     "</body></html>",
   ].join("\n");

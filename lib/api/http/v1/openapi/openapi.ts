@@ -80,6 +80,7 @@ const problem = v.object({
   status: v.number(),
   detail: v.pipe(v.string(), v.description("What went wrong in this request.")),
   hint: v.pipe(v.string(), v.description("What to do about it.")),
+  stored: v.optional(v.pipe(v.number(), v.description("How many of the request's writes are stored although it failed."))),
   field: v.optional(v.pipe(v.string(), v.description("The query parameter, header or place in the body that is at fault."))),
 });
 
