@@ -123,7 +123,7 @@ function exitWith(error: ConcordError): never {
 }
 
 async function main(words: readonly string[]): Promise<void> {
-  const argv = loadEnvFiles(words, env);
+  const argv = loadEnvFiles(words, env, (warning) => stderr.write(`warning: ${warning}\n`));
   const [first, ...rest] = argv;
   // Other stores are started without arguments, and take their settings from these variables.
   if (first === undefined && (Boolean(env["NODE_ID"]) || words.length > 0)) return dispatch("serve", []);

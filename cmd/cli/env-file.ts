@@ -1,11 +1,22 @@
-/** `--env-file=FILE`, which every command accepts. Node loads such a file only when the flag comes before the script's name. */
+/**
+ * `--env-file=FILE`, which every command accepts. After the script's name, Node itself takes only NODE_OPTIONS from the file, and exits if
+ * the file is missing.
+ *
+ * `util.parseEnv` differs between versions of Node, and dotenv turns the `\r` of "C:\redis" into a carriage return. Neither reports the
+ * lines that it skips.
+ */
 import { readFileSync } from "node:fs";
-import { parseEnv } from "node:util";
+import { isUtf16, notUtf8 } from "../../lib/core/json/text.ts";
 import { fileError } from "../../lib/core/system-errors.ts";
 import { usageFailure } from "./exit.ts";
 
+type Warn = (message: string) => void;
+
+/** `NAME=`, and a value in quotes that ends its last line, or else the rest of the line. The second case is any other line. */
+const STATEMENT = /[^\S\n]*(?:export[ \t]+)?([\w.-]+)[ \t]*=[ \t]*(?:("[^"]*"|'[^']*'|`[^`]*`)[ \t]*(?:#[^\n]*)?|([^\n]*))\n|([^\n]*)\n/g;
+
 /** Adds the files' variables to `env`, and returns the other arguments. A later file overrides an earlier one, and `env` overrides both. */
-export function loadEnvFiles(argv: readonly string[], env: Record<string, string | undefined>): string[] {
+export function loadEnvFiles(argv: readonly string[], env: Record<string, string | undefined>, warn: Warn): string[] {
   const others: string[] = [];
   const rest = [...argv];
   const loaded = {};
@@ -13,17 +24,49 @@ export function loadEnvFiles(argv: readonly string[], env: Record<string, string
     const word = rest.shift()!;
     const match = /^--?env-file(?:=(.*))?$/s.exec(word);
     if (match === null) others.push(word);
-    else Object.assign(loaded, readEnvFile(match[1] ?? rest.shift() ?? ""));
+    else Object.assign(loaded, readEnvFile(match[1] ?? rest.shift() ?? "", warn));
   }
   Object.assign(env, { ...loaded, ...env });
   return [...others, ...rest];
 }
 
-function readEnvFile(path: string): object {
+function readEnvFile(path: string, warn: Warn): Record<string, string> {
+  const variables: Record<string, string> = {};
+  let line = 1;
+  for (const [statement, name, quoted, rest = "", other = ""] of `${textOf(path)}\n`.matchAll(STATEMENT)) {
+    const place = `--env-file: line ${line} of ${path}`;
+    line += statement.split("\n").length - 1;
+    if (name !== undefined)
+      variables[name] = quoted === undefined ? looseValue(rest, () => warn(`${place} ${BAD_QUOTES}`)) : unquote(quoted);
+    else if (/^\s*(?:#|$)/.test(other)) continue;
+    // Such a line may be meant to turn access tokens on. It may also hold one, so it is not shown.
+    else if (other.includes("CONCORD_")) throw usageFailure(`${place} cannot be read; write NAME=value, or start a comment with #`);
+    else warn(`${place} is ignored, because it is not NAME=value`);
+  }
+  return variables;
+}
+
+const BAD_QUOTES = "has a quote that is not closed, or text after the closing quote";
+
+function looseValue(rest: string, onBadQuotes: () => void): string {
+  if (!/^["'`]/.test(rest)) return rest.split("#", 1)[0]!.trim();
+  onBadQuotes();
+  const end = rest.indexOf(rest[0]!, 1);
+  return end < 0 ? rest : unquote(rest.slice(0, end + 1));
+}
+
+function unquote(quoted: string): string {
+  return quoted.startsWith('"') ? quoted.slice(1, -1).replaceAll("\\n", "\n") : quoted.slice(1, -1);
+}
+
+function textOf(path: string): string {
   if (path === "") throw usageFailure("--env-file needs a value, such as --env-file=.env");
+  let bytes: Buffer;
   try {
-    return parseEnv(readFileSync(path, "utf8").replace(/^\uFEFF/, ""));
+    bytes = readFileSync(path);
   } catch (error) {
     throw usageFailure(`--env-file: ${fileError(path, error, "read").message}`);
   }
+  if (isUtf16(bytes)) throw usageFailure(`--env-file: ${notUtf8(path, bytes)}`);
+  return bytes.toString("utf8").replace(/\r\n?/g, "\n");
 }

@@ -1,0 +1,50 @@
+/** A settings file means the same on every version of Node, and a line that cannot be read is named. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import { loadEnvFiles } from "../../cmd/cli/env-file.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+
+async function load(t: ExecutionContext, text: string | Buffer) {
+  const path = join(await temporaryFolder(t), "settings");
+  writeFileSync(path, text);
+  const [env, warnings] = [{}, [] as string[]];
+  loadEnvFiles([`--env-file=${path}`], env, (warning) => warnings.push(warning.replace(path, "FILE")));
+  return { env, warnings };
+}
+
+test("no blank line, comment or indentation drops the next setting", async (t) => {
+  for (const before of ["  \n", "\t\r\n", "  # a comment\n", "# it's A=\"1\n", "\uFEFF", "\u00a0 ", "\r"])
+    t.deepEqual(await load(t, `${before}CONCORD_TOKEN_FILE=tokens`), { env: { CONCORD_TOKEN_FILE: "tokens" }, warnings: [] }, before);
+});
+
+test("values keep the meaning that Node gave them", async (t) => {
+  const values = {
+    ...{ "1#x": "1", " two words ": "two words", "": "", "a=b": "a=b", $HOME: "$HOME", '{"a":1}': '{"a":1}', '"a#b" # c': "a#b" },
+    ...{
+      '"C:\\tls"': "C:\\tls",
+      '"C:\\redis\\"': "C:\\redis\\",
+      '"a\\nb"': "a\nb",
+      "'a\\nb'": "a\\nb",
+      "`a'b`": "a'b",
+      '"a\nC=3"': "a\nC=3",
+    },
+  };
+  for (const [written, A] of Object.entries(values))
+    t.deepEqual(await load(t, `A=${written}\nexport B = "2"\n`), { env: { A, B: "2" }, warnings: [] }, written);
+});
+
+test("a line that cannot be read is named, and refused if it is one of ours", async (t) => {
+  const badQuotes = "has a quote that is not closed, or text after the closing quote";
+  t.deepEqual(await load(t, 'A="1\n2"\n[section]\nB="open\nCONCORD_TOKEN_FILE="tokens"\nC="a"b\n'), {
+    env: { A: "1\n2", B: '"open', CONCORD_TOKEN_FILE: "tokens", C: "a" },
+    warnings: [
+      "--env-file: line 3 of FILE is ignored, because it is not NAME=value",
+      `--env-file: line 4 of FILE ${badQuotes}`,
+      `--env-file: line 6 of FILE ${badQuotes}`,
+    ],
+  });
+  for (const line of ["CONCORD_TOKEN_FILE tokens", "CONCORD_TOKEN_FILE: tokens", "set CONCORD_TOKEN_FILE=tokens"])
+    await t.throwsAsync(load(t, `A=1\n${line}\n`), { message: /line 2 of .* cannot be read; write NAME=value/ });
+  await t.throwsAsync(load(t, Buffer.from("\uFEFFCONCORD_TOKEN_FILE=tokens", "utf16le")), { message: /is UTF-16/ });
+});
