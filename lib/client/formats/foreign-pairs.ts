@@ -1,7 +1,7 @@
-/** Translates the members that other programs put beside a pair's key and value: the types and TTLs of RIOT, and Cloudflare's bulk format. */
+/** Translates the members that other programs put beside a pair's key and value: those of RIOT and redis-dump, and Cloudflare's bulk format. */
 import { elementsOf, membersOf } from "../../core/json/json-parts.ts";
 import { parsePair, validateJson } from "../../core/json/json.ts";
-import { isRecord, toImportLine, type Parsed, type Report } from "./records.ts";
+import { FormatError, isRecord, toImportLine, type Parsed, type Report } from "./records.ts";
 import { bytesOfBase64, fieldsOfBytes, jsonObject, tryParse } from "./values.ts";
 
 /** Most pairs have none of these, and are passed on unparsed. */
@@ -14,13 +14,25 @@ const UNIX_MS_MIN = 1e11;
 /** As JSON text, by name. It includes `value`. */
 type Members = Map<string, string>;
 
+/** Translates the pairs of one file. The result throws FormatError if they come from several Redis databases, whose keys would collide. */
+export function createTranslator(report: Report): (parsed: Parsed) => Parsed | undefined {
+  let first: string | undefined;
+  return (parsed) =>
+    translatePair(parsed, report, (database) => {
+      if ((first ??= database) === database) return;
+      const advice = `import each on its own, such as with: jq -c 'select(.db == ${database})' FILE | concord import - --database=${database}`;
+      throw new FormatError(`line ${parsed.line} is from database ${database}, and earlier ones are from ${first}; ${advice}`);
+    });
+}
+
 /** Undefined for a key that has expired. A member that cannot be translated stays, and the node reports it. */
-export function translatePair(parsed: Parsed, { warn }: Report): Parsed | undefined {
+function translatePair(parsed: Parsed, { warn }: Report, onDatabase: (database: string) => void): Parsed | undefined {
   if (!isRecord(parsed) || !MAY_BE_FOREIGN.test(parsed.fields)) return parsed;
   const members: Members = new Map([["value", ""]]);
   const pair = parsePair(toImportLine(parsed), { onMember: (_, name, json) => members.set(name, json) });
   if (!pair.ok) return parsed;
   members.set("value", pair.valueText);
+  if (members.has("type") && /^\d+$/.test(members.get("db") ?? "")) onDatabase(members.get("db")!);
   if (!translateBase64(members)) return { line: parsed.line, key: parsed.key, why: '"base64" is true, and "value" is not base64' };
   translateType(members, warn);
   if (!translateExpiry(members, warn)) {
@@ -94,13 +106,14 @@ function typedValueOf(type: string, json: string, warn: Report["warn"]): Readonl
   return inner?.ok === true ? { value: inner.text } : {};
 }
 
-/** From `[{"value":"a","score":1}]` to `{"a":1}`. RIOT omits a score of 0, and an empty string. */
+/** From `[{"value":"a","score":1}]` or `[["a",1]]` to `{"a":1}`. RIOT omits a score of 0, and an empty string. */
 function scoresOf(json: string): string | undefined {
   const pairs = elementsOf(json)?.map((element) => {
-    const members = membersOf(element);
+    const tuple = elementsOf(element);
+    const members = tuple?.length === 2 ? new Map(Object.entries({ value: tuple[0]!, score: tuple[1]! })) : membersOf(element);
     if (members === undefined || [...members.keys()].some((name) => name !== "value" && name !== "score")) return undefined;
     const name = members.get("value") ?? '""';
-    const score = members.get("score") ?? "0";
+    const score = (members.get("score") ?? "0").replace(/^"(-?\d+(?:\.\d+)?(?:e[+-]?\d+)?)"$/, "$1");
     return name.startsWith('"') ? `${name}:${score.replace("Infinity", "inf")}` : undefined;
   });
   return pairs === undefined || pairs.includes(undefined) ? undefined : `{${pairs.join(",")}}`;

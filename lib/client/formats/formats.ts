@@ -74,7 +74,7 @@ export const FORMATS: readonly Format[] = [
     title: "Consul keys",
     samples: ["consul kv export"],
     keyMember: /^key$/i,
-    match: ({ json }) => (json !== undefined && isConsul(json) ? { read: readConsul } : undefined),
+    match: ({ json }, { format }) => (json !== undefined && isConsul(json, format === "consul") ? { read: readConsul } : undefined),
   },
   {
     name: "etcd",
@@ -197,6 +197,7 @@ const EXTENSIONS: Readonly<Record<string, readonly string[]>> = {
 function candidateFormats({ format, keyColumn }: FileOptions): readonly Format[] {
   const names = format === undefined ? FORMAT_NAMES : Object.hasOwn(EXTENSIONS, format) ? EXTENSIONS[format]! : [format];
   const named = FORMATS.filter(({ name }) => names.includes(name));
+  if (format === "yaml" || format === "yml") throw new FormatError(YAML);
   if (named.length === 0) throw new FormatError(`--format=${format} is unknown; the formats are ${FORMAT_NAMES.join(", ")}`);
   const usable = named.filter(({ keyMember }) => keyColumn === undefined || keyMember?.test(keyColumn) === true);
   if (usable.length === 0) throw new FormatError(`--key=${keyColumn} does not apply to --format=${format}; leave one of them out`);
@@ -218,6 +219,9 @@ export async function detectFile(bytes: Bytes, options: FileOptions): Promise<De
   const formats = candidateFormats(options);
   const encoding = options.encoding === undefined ? await detectEncoding(bytes) : encodingNamed(options.encoding);
   const probe = await createProbe(() => decode(bytes(), encoding), options);
+  // Its lines may look like the rows of a table.
+  if (probe.json === undefined && options.format === undefined && /\.ya?ml(?:\.gz)?$/i.test(options.fileName ?? ""))
+    throw new FormatError(YAML);
   for (const format of formats) {
     const match = await format.match(probe, options);
     if (match === undefined) continue;
@@ -258,7 +262,13 @@ function firstLine(sample: string): string {
   return sample.trimStart().split(LINE_END, 1)[0]!;
 }
 
+const YAML = "the file is YAML, which cannot be imported; convert it to JSON, such as with: yq -o=json FILE | concord import -";
+
+/** After any comments: the start of a document, `name:` or `- name:`. */
+const YAML_START = /^(?:[ \t]*(?:#.*)?\r?\n)*(?:---|(?:- )?[\w"'./-]+:)(?:\s|$)/;
+
 function unrecognised({ sample, json }: Probe, tried: readonly Format[], { format }: FileOptions): FormatError {
+  if (format === undefined && YAML_START.test(sample)) return new FormatError(YAML);
   const line = firstLine(sample);
   const start = `it starts with ${JSON.stringify(line.length > 60 ? `${line.slice(0, 60)}…` : line)}`;
   const mayBeTable = json === undefined && tried.some(({ name }) => name === "table");

@@ -6,8 +6,9 @@ import { checkMetadata, readObject, readParts, splitRecords, splitWrapper, type 
 import { FormatError, recordOf, type Parsed, type Reader, type Report, type Text } from "./records.ts";
 import { bytesOfBase64, fieldsOfBytes, jsonObject, keyOfJson, tryParse } from "./values.ts";
 
-/** `consul kv export` uses lower-case names, and Consul's HTTP API capitalised ones. */
-export function isConsul({ kind, members }: JsonShape): boolean {
+/** `consul kv export` uses lower-case names, and Consul's HTTP API capitalised ones. Without flags, only the user can tell them from pairs. */
+export function isConsul({ kind, members }: JsonShape, isNamed: boolean): boolean {
+  if (isNamed && kind === "array" && (members.has("key") || members.has("Key"))) return true;
   const isExport = has(members, "key", "flags", "value") && hasOnly(members, ["key", "flags", "value", "namespace", "partition"]);
   return kind === "array" && (isExport || has(members, "Key", "Flags", "Value"));
 }

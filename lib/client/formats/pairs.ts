@@ -1,7 +1,7 @@
 /** Reads key-value pairs in JSON (one per line, in an array, or in a page of GET /v1/kv), and objects whose member names are the keys. */
 import { elementsOf } from "../../core/json/json-parts.ts";
 import { parsePair, validateJson } from "../../core/json/json.ts";
-import { translatePair } from "./foreign-pairs.ts";
+import { createTranslator } from "./foreign-pairs.ts";
 import { checkMetadata, readParts, splitRecords, splitWrapper } from "./json-splitter.ts";
 import { isBlank, linesOf } from "./lines.ts";
 import { recordOf, type Parsed, type Reader, type Report, type Text } from "./records.ts";
@@ -50,12 +50,15 @@ export function isTuple(json: string): boolean {
 
 /** A broken line costs only that line, which a JSON parser could not promise. */
 export async function* readPairLines(text: Text, report: Report): AsyncGenerator<readonly Parsed[]> {
+  const translate = createTranslator(report);
   for await (const { from, lines } of linesOf(text))
-    yield lines.flatMap((line, i) => (isBlank(line) ? [] : (translatePair(parseLine(line, from + i), report) ?? [])));
+    yield lines.flatMap((line, i) => (isBlank(line) ? [] : (translate(parseLine(line, from + i)) ?? [])));
 }
 
-export const readPairs: Reader = (text, report) =>
-  readParts(text, splitRecords, (part) => translatePair(parsePairRecord(part.text, part.line), report));
+export const readPairs: Reader = (text, report) => {
+  const translate = createTranslator(report);
+  return readParts(text, splitRecords, (part) => translate(parsePairRecord(part.text, part.line)));
+};
 
 export const PAGE_MEMBERS = ["entries", "cursor", "folders", "waiting"];
 

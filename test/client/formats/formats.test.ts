@@ -199,3 +199,28 @@ test("the manual lists every format", (t) => {
   for (const { name, title, samples: all } of FORMATS)
     t.true(manual.includes(`| \`${name}\` | ${title} | \`${all.join("`, `")}\` |`), name);
 });
+
+test("redis-dump: sorted sets are read, and a dump of several databases is refused", async (t) => {
+  const line = (db: number, score: unknown): string =>
+    `${JSON.stringify({ db, key: "z", ttl: -1, type: "zset", value: [["a", score]] })}\n`;
+  const stored = '{"key":"z","value":{"a":1.5},"db":5,"collection":"zset"}';
+  t.deepEqual((await read(line(5, 1.5) + line(5, "1.5"))).lines, [stored, stored]);
+  const message = /^line 2 is from database 5, and earlier ones are from 0; .*--database=5$/;
+  await t.throwsAsync(read(line(0, 1) + line(5, 1)), { message });
+  await t.throwsAsync(read(`[${line(0, 1)},${line(5, 1)}]`), { message });
+  t.is((await read('{"key":"a","value":1,"db":0}\n{"key":"b","value":1,"db":5}')).lines.length, 2, "not a dump of Redis");
+});
+
+test("Consul keys need no flags if the format is named", async (t) => {
+  const file = '[{"key":"a","value":"aGk="}]';
+  t.deepEqual((await read(file, { format: "consul" })).lines, ['{"key":"a","value":"hi","contentType":"text/plain; charset=utf-8"}']);
+  t.is((await read(file)).format, "pairs");
+});
+
+test("YAML is refused by its name", async (t) => {
+  const message = /^the file is YAML.*yq -o=json/;
+  for (const file of ["# settings\napp:\n  port: 80\n", "---\nport: 80\n", "- key: a\n  value: 1\n"])
+    await t.throwsAsync(read(file), { message }, file);
+  await t.throwsAsync(read("hosts: a,b\nports: 1,2\n", { fileName: "app.yml" }), { message });
+  t.is((await read('{"a":1}', { fileName: "app.yaml" })).format, "object");
+});
