@@ -68,6 +68,7 @@ const layers = {
       "lib/core/json/json.ts",
       "lib/core/json/text.ts",
       "lib/core/partitions/hash-slot.ts",
+      "lib/runtime/unknown-options.ts",
     ],
     typesFrom: ["core"],
     node: { "lib/client/sdk/http.ts": ["node:http", "node:https"] },
@@ -110,6 +111,7 @@ const layers = {
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
       ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
       ...["lib/core/data/binary-keys.ts", "lib/core/collections/stream-records.ts", "lib/core/json/json-parts.ts"],
+      "lib/runtime/suggest.ts",
       // Backup files are read and written on the machine that runs the command.
       ...[
         "lib/storage/backup/backup-format.ts",
@@ -147,7 +149,7 @@ const libraries = {
   "object-hash": "lib/core/data/digest.ts",
   undici: ["lib/net/transport/", "lib/agree/client/endpoint.ts"],
   ws: ["lib/net/transport/stream.ts", "lib/net/listener/peer-streams.ts"],
-  valibot: ["lib/api/http/v1/", "lib/server/forwarding/schemas.ts"],
+  valibot: ["lib/api/http/v1/", "lib/server/forwarding/schemas.ts", "lib/server/embedding/"],
   "@bufbuild/protobuf": "lib/api/grpc/",
   "@connectrpc/connect": "lib/api/grpc/",
   "@connectrpc/connect-node": "lib/api/grpc/server.ts",

@@ -15,7 +15,7 @@ import { fileError, systemError } from "../lib/core/system-errors.ts";
 import { flushLines, writeLine } from "../lib/runtime/log-queue.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "./cli/exit.ts";
 import { renderHelp } from "./cli/help.ts";
-import { suggest } from "./cli/suggest.ts";
+import { suggest } from "../lib/runtime/suggest.ts";
 import { createPaint, printable } from "./cli/terminal.ts";
 
 const COMMANDS: Readonly<Record<string, readonly [description: string, load: () => Promise<Command>]>> = {

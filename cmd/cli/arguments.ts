@@ -7,7 +7,7 @@ import { homedir } from "node:os";
 import type { ArgDef, ArgsDef } from "citty";
 import type { Environment } from "./environment.ts";
 import { EXIT, Failure, usageFailure } from "./exit.ts";
-import { suggest } from "./suggest.ts";
+import { suggest } from "../../lib/runtime/suggest.ts";
 import { shellWord } from "./terminal.ts";
 
 export interface ArgumentRules {

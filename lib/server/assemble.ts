@@ -63,6 +63,7 @@ import type { NodeParts, NodePart } from "./parts.ts";
 import { guardDroppedVoters, type DroppedRecord } from "./primary/dropped-voters.ts";
 import type { StoredVoters } from "./primary/voters.ts";
 import { previewChange } from "./preview.ts";
+import { publicClusterKv, publicKv } from "./embedding/public-kv.ts";
 import type { RingOperations } from "./ring/operations.ts";
 import type { RunningNode } from "./running-node.ts";
 import { shutDown } from "./shutdown.ts";
@@ -180,8 +181,8 @@ function runningNodeOf({ name, address, server }: Resources, core: Core, served:
     address,
     url: server.url,
     port: server.port,
-    kv: keyspace.copy,
-    keys: createClusterKv(keyspace, () => nextTurn()),
+    kv: publicKv(keyspace.copy),
+    keys: publicClusterKv(createClusterKv(keyspace, () => nextTurn())),
     command: (line) => runCommandLine(runner, line),
     ready: core.round.gate.opened,
     failed: core.failed,

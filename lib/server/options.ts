@@ -19,6 +19,7 @@ import { ENTRY_BYTES_MAX } from "../core/store/capacity.ts";
 import { readBrokerAddress } from "../net/mqtt/broker-address.ts";
 import { isCronExpression, type CreateTicker } from "../runtime/cron.ts";
 import type { LogOptions } from "../runtime/log.ts";
+import { warnOfUnknownOptions } from "../runtime/unknown-options.ts";
 import type { BackupPlan } from "./maintenance/backups.ts";
 import { checkSentinelPort, checkVoters } from "./primary/voter-options.ts";
 
@@ -130,8 +131,21 @@ export interface NodeOptions {
   readonly createTicker?: CreateTicker | undefined;
 }
 
+/** The names of the options. A test compares both lists with the types. */
+export const NODE_OPTIONS = [
+  ...(["clusterKeyFile", "tokenFile", "allowOrigins", "insecure", "address", "name", "peers", "join", "gossipPeers", "cluster"] as const),
+  ...(["primary", "voters", "failoverMs", "copies", "zone", "scan", "partitions", "folder", "storage", "router", "valueBytesMax"] as const),
+  ...(["pingEveryMs", "timeoutMs", "mqtt", "mqttCaFile", "mqttBridge", "clusterpb", "notifyKeyspaceEvents", "merge", "agree"] as const),
+  ...(["scrub", "backups", "log", "tuning", "ringTuning", "createTicker"] as const),
+];
+export const SERVE_OPTIONS = [
+  ...(["port", "hostname", "peerPort", "peerHostname", "sentinelPort", "idleMs", "headersMs", "reloadEveryMs", "tls"] as const),
+  ...NODE_OPTIONS,
+];
+
 /** Throws `invalid` if an option has a value that is not allowed. */
 export function checkOptions(options: ServeOptions): void {
+  warnOfUnknownOptions("startNode", options, SERVE_OPTIONS);
   const { port, peerPort = 0, sentinelPort = 0, idleMs } = options;
   for (const value of [port, peerPort, sentinelPort])
     if (!Number.isInteger(value) || value < 0 || value > 65_535)
@@ -149,6 +163,8 @@ export function checkOptions(options: ServeOptions): void {
 /** Throws `invalid` if an option has a value that is not allowed. */
 export function checkNodeOptions(options: NodeOptions): void {
   const { name, cluster, valueBytesMax, pingEveryMs, timeoutMs, scrub, tokenFile, clusterKeyFile, merge = [], allowOrigins = [] } = options;
+  // The text "false" would count as true.
+  if (typeof options.insecure === "string") throw invalid("insecure must be true or false, not a string");
   checkMerge(merge);
   checkBroker(options);
   checkRing(options);

@@ -5,7 +5,7 @@ import type { ArgsDef } from "citty";
 import { createCommand, type CommandOptions } from "../../cmd/cli/command.ts";
 import { unknownVariables } from "../../cmd/cli/environment.ts";
 import { usageFailure } from "../../cmd/cli/exit.ts";
-import { editDistance, suggest } from "../../cmd/cli/suggest.ts";
+import { editDistance, suggest } from "../../lib/runtime/suggest.ts";
 import { runCommand } from "./terminal.ts";
 
 type Rules = Pick<CommandOptions<ArgsDef>, "args"> & Partial<CommandOptions<ArgsDef>>;

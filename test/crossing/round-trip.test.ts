@@ -17,9 +17,10 @@ import { DAY_SECONDS, type Words } from "./kinds.ts";
 /** A value with its media type, or Redis commands without their key. */
 type Content = { readonly contentType: string; readonly value: Uint8Array } | { readonly commands: readonly Words[] };
 
+const bufferOf = (some: string): Buffer => Buffer.from(some);
 const text = fc.string({ unit: anyCharacter, maxLength: 6 });
 const bytes = fc.uint8Array({ maxLength: 6 }).map((some) => Buffer.from(some));
-const word = fc.oneof(text.map(Buffer.from), bytes, fc.integer().map(String).map(Buffer.from)).map((some) => some.toString("latin1"));
+const word = fc.oneof(text.map(bufferOf), bytes, fc.integer().map(String).map(bufferOf)).map((some) => some.toString("latin1"));
 const words = fc.uniqueArray(word, { minLength: 1, maxLength: 4 });
 const days = fc.option(
   fc.integer({ min: 1, max: 9_000 }).map((count) => String(count * DAY_SECONDS)),
@@ -32,7 +33,7 @@ const content: fc.Arbitrary<Content> = fc.oneof(
     contentType: "",
     value: Buffer.from(JSON.stringify(json, null, indent)),
   })),
-  fc.record({ contentType: fc.constantFrom("text/plain", "image/png"), value: fc.oneof(bytes, text.map(Buffer.from)) }),
+  fc.record({ contentType: fc.constantFrom("text/plain", "image/png"), value: fc.oneof(bytes, text.map(bufferOf)) }),
   word.map((one) => commands(["SET", one])),
   fc.integer().map((by) => commands(["INCRBY", String(by)])),
   fc.integer().map((by) => commands(["INCRBYFLOAT", String(by / 4)])),
@@ -45,13 +46,13 @@ const content: fc.Arbitrary<Content> = fc.oneof(
   words.map((all) => commands(...all.map((one, at) => ["XADD", `${at + 1}-0`, one, one]), ["XGROUP CREATE", "g", "1-0"])),
 );
 
-const key = fc.oneof(
+const anyKey = fc.oneof(
   fc.stringMatching(/^[A-Z]{1,4}$/),
   text.map((some) => `k${some}`),
   fc.constant("\u{10FFFF}\uFDD0b\\xff"),
 );
 
-const entries = fc.uniqueArray(fc.record({ key, content, ttl: days, database: fc.constantFrom(0, 0, 0, 0, 3) }), {
+const entries = fc.uniqueArray(fc.record({ key: anyKey, content, ttl: days, database: fc.constantFrom(0, 0, 0, 0, 3) }), {
   minLength: 1,
   maxLength: 8,
   selector: (entry) => entry.key,
@@ -162,7 +163,7 @@ for (const [name, way] of Object.entries(WAYS))
     const [source, empty] = [await open(t), await open(t)];
     const property = fc.asyncProperty(entries, async (all) => {
       await Promise.all([source.clear(), empty.clear()]);
-      const states = [];
+      const states: NonNullable<State>[] = [];
       for (const entry of all) {
         await source.write(entry);
         states.push((await source.read(entry))!);
@@ -171,7 +172,7 @@ for (const [name, way] of Object.entries(WAYS))
       for (const target of [empty, source]) {
         const told = await way.copy(source, target);
         for (const [at, entry] of all.entries()) {
-          const [before, after] = [states[at]!, await target.read(entry)];
+          const [before, after]: [NonNullable<State>, State] = [states[at]!, await target.read(entry)];
           if (way.explains?.(told, entry, before, after) !== true)
             assert.deepEqual(after, before, `${told} ${JSON.stringify([before, after])}`);
         }

@@ -90,7 +90,7 @@ test.serial("the pages that start one node: the console, embedding and gRPC", as
   const scene = await Scene.open(t);
   scene.replace({ "--port=8081": "--port=8001 --first-port=8001", "3000": "8004" });
   await scene.page("command-line", { from: "concord console" });
-  t.deepEqual(await scene.page("embedding", { before: "createNode" }), ["world"]);
+  for (const visits of ["1", "2"]) t.deepEqual(await scene.page("embedding", { before: "createNode" }), [visits]);
   const show = "await node.ready; console.log(node.kv.status().address); process.exit();";
   const embedded = await scene.page("embedding", { from: "createNode", around: ["", show] });
   t.is(embedded.at(-1), `http://localhost:${scene.port(8004)}/kv`);

@@ -1,4 +1,4 @@
-/** The client library where TypeScript programs run: Bun, Deno, a Next.js server, and a page bundled by Vite. Each loses its first node. */
+/** The client library where TypeScript programs run: Bun, Deno, a Next.js server, and a page bundled by Vite. Each loses its first node, and some replies. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -11,6 +11,7 @@ import { freePort, freePorts, serveDuring } from "../support/ports.ts";
 import type { Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { FETCHED, needTool } from "../torture/tools.ts";
+import { countEffects, WRITER, type Outcome, type Target } from "./lost-replies.ts";
 import { runChecks, runProgram, startServer, type Section } from "./section.ts";
 
 const MODULES = join(FETCHED, "node_modules");
@@ -53,7 +54,7 @@ const viteApp = (nodes: readonly string[]) => ({
 });
 
 export const section: Section = {
-  what: "the client library in Bun, Deno, Next.js and Vite, each through a failover",
+  what: "the client library in Bun, Deno, Next.js and Vite, each through a failover, and with lost replies",
   debian: {},
   npm: { bun: "1.5", deno: "2.9", next: "16", react: "19", "react-dom": "19", vite: "8" },
   async prepare() {
@@ -63,8 +64,11 @@ export const section: Section = {
   run: (print) =>
     runChecks(
       [
-        { name: "Bun", run: withTeardown((t) => runScript(t, "@oven", "bin/bun", ["run"])) },
-        { name: "Deno", run: withTeardown((t) => runScript(t, "@deno", "deno", ["run", "--allow-net", "--allow-env"])) },
+        ...runtimes().flatMap(([name, ...command]) => [
+          { name, run: withTeardown((t) => runScript(t, command)) },
+          { name: `${name}: no write counts twice, or after mayBeStored: false`, run: withTeardown((t) => loseReplies(t, command, print)) },
+        ]),
+        { name: "Chromium: every failed write has mayBeStored", run: withTeardown((t) => loseRepliesInBrowser(t, print)) },
         { name: "Next.js builds without a node, and serves", run: withTeardown(runNext) },
         { name: "Vite builds a page, which runs in Chromium", run: withTeardown(runVite) },
       ],
@@ -72,9 +76,46 @@ export const section: Section = {
     ),
 };
 
-/** The makers ship each program in one package per platform, and npm has installed those that fit. */
-async function runScript(t: Teardown, scope: string, file: string, args: readonly string[]): Promise<void> {
-  const program = join(MODULES, scope, readdirSync(join(MODULES, scope)).sort()[0]!, file);
+/** OTHER_BUN and OTHER_DENO add the programs of other versions. */
+function runtimes(): [name: string, program: string, ...args: string[]][] {
+  // The makers ship each program in one package per platform, and npm has installed those that fit.
+  const installed = (scope: string, file: string): string => join(MODULES, scope, readdirSync(join(MODULES, scope)).sort()[0]!, file);
+  const { OTHER_BUN, OTHER_DENO } = process.env;
+  const deno = ["run", "--allow-net", "--allow-env"];
+  const all: ReturnType<typeof runtimes> = [
+    ["Node.js", process.execPath, "--import=tsx"],
+    ["Bun", installed("@oven", "bin/bun"), "run"],
+    ["Deno", installed("@deno", "deno"), ...deno],
+  ];
+  if (OTHER_BUN !== undefined) all.push(["OTHER_BUN", OTHER_BUN, "run"]);
+  if (OTHER_DENO !== undefined) all.push(["OTHER_DENO", OTHER_DENO, ...deno]);
+  return all;
+}
+
+async function loseReplies(t: Teardown, [program = "", ...args]: readonly string[], print: (line: string) => void): Promise<void> {
+  const run = async (target: Target): Promise<Outcome[]> => {
+    const main = `import { connect } from "concord/client";${WRITER}
+      console.log(JSON.stringify(await writeThroughFaults(connect, ${JSON.stringify(target)})));`;
+    return JSON.parse(await runProgram(program, [...args, join(createApp(t, { "main.js": main }), "main.js")], { env })) as Outcome[];
+  };
+  print(`    ${await countEffects(t, run)}`);
+}
+
+async function loseRepliesInBrowser(t: Teardown, print: (line: string) => void): Promise<void> {
+  const browser = await openBrowser();
+  t.teardown(() => browser.browser()?.close());
+  const run = async (target: Target): Promise<Outcome[]> => {
+    const page = await browser.newPage();
+    await page.goto(target.control);
+    await page.addScriptTag({ content: WRITER });
+    return page.evaluate(
+      `import("${target.nodes[1]}/client.js").then(({ connect }) => writeThroughFaults(connect, ${JSON.stringify(target)}))`,
+    );
+  };
+  print(`    ${await countEffects(t, run, { isBrowser: true })}`);
+}
+
+async function runScript(t: Teardown, [program = "", ...args]: readonly string[]): Promise<void> {
   const ports = await freePorts(2);
   const first = await startPair(t, ports);
   const stopper = createServer((_, outgoing) => void first.stop().then(() => outgoing.end()));

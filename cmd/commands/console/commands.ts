@@ -1,6 +1,6 @@
 /** The console's commands: parsing a line, executing it, and tab completion. */
 import { ConcordError } from "../../../lib/core/errors.ts";
-import { suggest } from "../../cli/suggest.ts";
+import { suggest } from "../../../lib/runtime/suggest.ts";
 import { definitions } from "../../cli/help.ts";
 import { printable } from "../../cli/terminal.ts";
 import { jsonSyntaxError } from "../../cli/values.ts";

@@ -28,8 +28,8 @@ function itemOf(value: unknown): Value {
 
 /** Creates an unstorage driver from the options for `connect`, or from an existing connection passed as `store`. */
 export function concordDriver(options: ConcordDriverOptions) {
-  const { prefix = "unstorage/" } = options;
-  const store: AdaptedClient = "store" in options ? options.store : connect(options);
+  const { prefix = "unstorage/", ...target } = options;
+  const store: AdaptedClient = "store" in target ? target.store : connect(target);
   const put = async (key: string, value: unknown, contentType: string | undefined, { ttl }: ItemOptions = {}): Promise<void> => {
     const expiry = ttl === undefined ? {} : { ttlMs: ttl * 1000 };
     await store.put(await nameOf(prefix + key), value, { ...expiry, ...(contentType === undefined ? {} : { contentType }) });

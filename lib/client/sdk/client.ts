@@ -22,6 +22,7 @@ import { textOfType } from "../../core/json/text.ts";
 import { askingForTypes, createConnection, inDatabase } from "./connection.ts";
 import { ClientError } from "./error.ts";
 import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
+import { warnOfUnknownOptions } from "../../runtime/unknown-options.ts";
 import { createHttp } from "./http.ts";
 import { elementsIn } from "./json-text.ts";
 import type { KeyType } from "./member-types.ts";
@@ -190,7 +191,8 @@ const TIMEOUT_MS = 10_000;
 const NO_DEADLINE_MS = 2 ** 31 - 1;
 
 /** Creates a Node.js client with operator commands. Applications that only read and write keys can use `connect` from "concord/client". */
-export function createClient({ node, others = [], token, database = 0, ca, timeoutMs = TIMEOUT_MS }: ClientOptions): Client {
+export function createClient({ node, others = [], token, database = 0, ca, timeoutMs = TIMEOUT_MS, ...unknown }: ClientOptions): Client {
+  warnOfUnknownOptions("createClient", unknown, ["node", "others", "token", "database", "ca", "timeoutMs"]);
   const http = createHttp({ ca, idleTimeoutMs: timeoutMs });
   const cluster = createNodes([node, ...others].map(parseBaseUrl), { fetch: http.fetch, token, timeoutMs: NO_DEADLINE_MS }, AS_TEXT);
   const nodes = inDatabase(cluster, database);

@@ -4,11 +4,12 @@
  *   const store = connect("http://localhost:8001");
  *   await store.put("hello", "world");
  */
+import { warnOfUnknownOptions } from "../../runtime/unknown-options.ts";
 import { createConnection } from "./connection.ts";
 import { ClientError } from "./error.ts";
 import { goingToHolders } from "./holders.ts";
 import { createNodes } from "./nodes.ts";
-import { isBrowser } from "./runtime.ts";
+import { isBrowser, sentOnce } from "./runtime.ts";
 import type { Connection, ConnectOptions } from "./types.ts";
 import { AS_JAVASCRIPT, AS_TEXT, WITH_STRINGS, type TextOrBytes } from "./value.ts";
 
@@ -94,6 +95,7 @@ export function connect(target: ConnectOptions & { readonly json: "text" }): Con
 export function connect<S = Record<string, unknown>>(target: string | ConnectOptions): Connection<S>;
 export function connect(target: string | ConnectOptions): unknown {
   const options = typeof target === "string" ? { nodes: [target] } : target;
+  warnOfUnknownOptions("connect", options, ["nodes", "token", "database", "timeoutMs", "fetch", "direct", "json", "text"]);
   const { nodes: addresses, token, timeoutMs = TIMEOUT_MS, json = "parsed", text = "bytes", direct = !isBrowser() } = options;
   if (addresses.length === 0 || addresses.length > NODES_MAX) {
     throw new ClientError("invalid", `expected 1 to ${NODES_MAX} nodes, got ${addresses.length}`);
@@ -106,7 +108,7 @@ export function connect(target: string | ConnectOptions): unknown {
   if (text === "string" && json === "text")
     throw new ClientError("invalid", 'with json: "text" every string is JSON, so it cannot be combined with text: "string"');
   // Look up the global on each call, because the application may replace it.
-  const fetch = options.fetch ?? ((input: string, init: RequestInit) => globalThis.fetch(input, init));
+  const fetch = options.fetch ?? ((input: string, init: RequestInit) => globalThis.fetch(input, sentOnce(init)));
   const codec = json === "text" ? AS_TEXT : text === "string" ? WITH_STRINGS : AS_JAVASCRIPT;
   const transport = { fetch, token, timeoutMs };
   const nodes = createNodes(addresses.map(parseBaseUrl), transport, codec);

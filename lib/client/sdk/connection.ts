@@ -1,4 +1,5 @@
 /** Assembles all client methods for one database into the object that `connect` returns. */
+import { warnOfUnknownOptions } from "../../runtime/unknown-options.ts";
 import { createCalls } from "./calls.ts";
 import { createConflictCalls, showingFirstValue } from "./conflicts.ts";
 import { ClientError } from "./error.ts";
@@ -20,7 +21,7 @@ export function createConnection(cluster: Nodes, database = 0, watches = new Map
   const calls = createCalls(single, undefined);
   const watch = watches.get(database) ?? createSharingWatch(nodes);
   watches.set(database, watch);
-  return {
+  return checkingOptions<Connection>({
     ...calls,
     ...createPartCalls(single),
     ...createConflictCalls(nodes, calls),
@@ -33,9 +34,61 @@ export function createConnection(cluster: Nodes, database = 0, watches = new Map
     status: ({ signal } = {}) => statusOf(nodes, signal),
     session(state) {
       const memory = createSessionMemory(state);
-      return { ...createCalls(single, memory), ...createPartCalls(single, memory), watch, save: () => memory.save() };
+      return checkingOptions({ ...createCalls(single, memory), ...createPartCalls(single, memory), watch, save: () => memory.save() });
     },
-  };
+  });
+}
+
+const CALL = ["signal"] as const;
+const COPIES = [...CALL, "copies"] as const;
+const CONDITION = [...COPIES, "ifMatch", "ifAbsent"] as const;
+const PART = [2, ...COPIES, "ttlMs"] as const;
+
+/** For each method: the position of its options, and their names. A test compares them with the types. */
+export const OPTIONS = {
+  get: [1, ...COPIES, "token"],
+  read: [1, ...COPIES, "token"],
+  put: [2, ...CONDITION, "token", "ttlMs", "contentType", "type"],
+  delete: [1, ...CONDITION, "token"],
+  touch: [2, ...CONDITION],
+  increment: [2, ...CONDITION, "ttlMs"],
+  batch: [1, ...COPIES],
+  getMany: [1, ...CALL],
+  putMany: [1, ...COPIES],
+  deleteMany: [1, ...COPIES],
+  list: [0, ...CALL, "prefix", "values", "onUnavailable", "match", "type", "start", "end", "reverse", "limit", "separator"],
+  folders: [0, ...CALL, "prefix", "separator"],
+  count: [0, ...CALL, "prefix", "allDatabases", "onUnavailable"],
+  watch: [0, ...CALL, "prefix", "onState"],
+  mirror: [0, ...CALL, "prefix", "keysMax"],
+  add: PART,
+  remove: PART,
+  patch: PART,
+  siblings: [1, ...CALL],
+  conflicts: [0, ...CALL, "prefix", "allDatabases"],
+  resolve: [2, ...COPIES, "ttlMs", "contentType", "type"],
+  members: [1, ...CALL, "reverse", "match"],
+  memberPage: [1, ...CALL, "reverse", "match", "limit", "cursor"],
+  changeMembers: [2, ...COPIES],
+  lock: [1, ...CALL, "ttlMs", "waitMs", "onWait"],
+  status: [0, ...CALL],
+} as const;
+
+const OF_OPERATION = ["op", "key", "value", "by", "ttlMs", "contentType", "token", "ifMatch", "ifAbsent"];
+
+function checkingOptions<Methods extends object>(methods: Methods): Methods {
+  const checking = { ...methods } as Record<string, ((...args: unknown[]) => unknown) | undefined>;
+  for (const [name, [at, ...known]] of Object.entries(OPTIONS)) {
+    const method = checking[name];
+    if (method === undefined) continue;
+    checking[name] = (...args) => {
+      warnOfUnknownOptions(name, args[at], known);
+      if ((name === "batch" || name === "putMany") && Array.isArray(args[0]))
+        for (const one of args[0]) warnOfUnknownOptions(`an entry of ${name}`, one, OF_OPERATION);
+      return method(...args);
+    };
+  }
+  return checking as Methods;
 }
 
 const DATABASES = 16;

@@ -256,5 +256,5 @@ function neverConnected(cause: unknown): boolean {
   if (typeof code === "string" && isHandshakeError(code)) return true;
   // Deno names the failed step only in its message.
   if (String(message).includes(": client error (Connect): ")) return true;
-  return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
+  return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT" || code === "ConnectionRefused";
 }

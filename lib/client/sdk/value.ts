@@ -172,6 +172,9 @@ export function needsKeyInBody(key: string): boolean {
 
 /** Encodes a key as a path segment. Throws `invalid`. */
 export function encodeKey(key: string): string {
+  // Plain JavaScript could otherwise write to the key "undefined" or "[object Object]".
+  if (key === undefined || key === null || String(key) === "[object Object]")
+    throw new ClientError("invalid", `the key must be a string, got ${classOf(key).toLowerCase()}`);
   // URL parsers normalize these segments even when they are escaped.
   if (key === "." || key === "..")
     throw new ClientError("invalid", `the key ${JSON.stringify(key)} cannot be used in a URL; choose another one`);

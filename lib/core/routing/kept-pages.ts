@@ -6,7 +6,7 @@ export function keepPage<Page extends KvListing>(page: Page): Page {
 }
 
 /** A collection reads its members on demand, so it holds no views. */
-function keepValue(value: KvValue): KvValue {
+export function keepValue(value: KvValue): KvValue {
   if (value.collection !== undefined) return value;
   const { contentType, token, tag, dot, siblings, rule, expiresAtMs, expiresInMs, writer, writtenMs, writtenTick = 0 } = value;
   const { partsExpireAtMs, partsExpireInMs } = rule === "fields" ? value : {};

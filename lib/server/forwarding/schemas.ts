@@ -1,43 +1,12 @@
 /** Checks the types in a forwarded request, so that a faulty sender gets a 400 and cannot stop the node. `Kv` checks the contents. */
 import * as v from "valibot";
 import { ConcordError } from "../../core/errors.ts";
-import { COLLECTION_TYPES } from "../../core/interface/collections.ts";
+import { flag, number, operationSchema, text } from "../embedding/operation-schema.ts";
 import type { Request } from "./calls.ts";
 
-const bytes = v.instance(Uint8Array);
-const text = v.optional(v.string());
-const flag = v.optional(v.boolean());
-const number = v.optional(v.number());
 const whole = v.pipe(v.number(), v.integer(), v.minValue(0));
-const amount = v.union([v.number(), v.string()]);
 
-const condition: v.GenericSchema = v.variant("kind", [
-  v.object({ kind: v.picklist(["absent", "present", "lost"]) }),
-  v.object({ kind: v.picklist(["matching", "unmatched"]), tags: v.array(v.string()) }),
-  v.object({ kind: v.literal("all"), conditions: v.array(v.lazy(() => condition)) }),
-]);
-
-const change = v.variant("kind", [
-  v.object({
-    ...{ kind: v.literal("set"), name: bytes, value: v.optional(bytes), score: number, json: text },
-    ttlMs: v.optional(v.union([v.number(), v.literal("keep")])),
-  }),
-  v.object({ kind: v.literal("remove"), name: bytes }),
-  v.object({ kind: v.literal("increment"), name: bytes, by: amount }),
-  v.object({ kind: v.literal("expire"), name: bytes, ttlMs: number }),
-  v.object({ kind: v.literal("push"), end: v.picklist(["left", "right"]), value: bytes, json: text }),
-  v.object({ kind: v.literal("insert"), left: bytes, right: bytes, value: bytes }),
-]);
-
-const operation = v.object({
-  ...{ key: v.string(), value: v.optional(bytes), contentType: text, validated: flag, token: text, beside: flag, touch: flag },
-  ...{ ttlMs: number, keptExpiryMs: number, writtenMs: number, increment: v.optional(amount), condition: v.optional(condition) },
-  increments: v.optional(v.map(v.string(), amount)),
-  parts: v.optional(v.picklist(["fields", "union"])),
-  isCounter: flag,
-  partTtlsMs: v.optional(v.map(v.string(), number)),
-  collection: v.optional(v.object({ type: v.picklist(COLLECTION_TYPES), changes: v.array(change), replaces: flag, dropsLost: flag })),
-});
+const operation = operationSchema(v.instance(Uint8Array));
 
 const scope = v.object({ partitions: v.array(whole), total: whole });
 
@@ -53,7 +22,13 @@ const keyCalls = [
     options: v.object({ copies: number, token: text, withSiblings: flag, omitsMembers: flag, bytesMax: number }),
   }),
   v.object({ method: v.literal("write"), operations: v.array(operation), options: v.object({ copies: number, local: flag }) }),
-  v.object({ method: v.literal("commands"), request: bytes, isWrite: v.boolean(), mayBlock: v.boolean(), hasScript: v.boolean() }),
+  v.object({
+    method: v.literal("commands"),
+    request: v.instance(Uint8Array),
+    isWrite: v.boolean(),
+    mayBlock: v.boolean(),
+    hasScript: v.boolean(),
+  }),
   v.object({ method: v.literal("hand-over"), to: text }),
   v.object({ method: v.picklist(["why", "holders"]), key: v.string() }),
   v.object({ method: v.picklist(["list", "conflicts"]), scope, options: range }),

@@ -139,6 +139,7 @@ function operationOf(pair: Pair, options: PairOptions, ttlMs: number | undefined
     const bytes = base64Bytes(value);
     if (bytes === undefined) throw new HttpError(400, '"encoding" is base64, and "value" is not: base64 has padding and no spaces');
     if (type === "") checkJson(bytes);
+    if (type === undefined && options.contentType !== undefined) ignore(ignored, "contentType");
     return { kind: "put", key, value: bytes, contentType: type ?? contentTypeOf(undefined), ttlMs };
   }
   if (type === "" || options.contentType === undefined) return jsonOperation(pair, ttlMs);

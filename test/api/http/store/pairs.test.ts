@@ -111,3 +111,23 @@ test("a byte order mark is removed from a body, also from JSON under /v1", async
     ["1", '{"a":1}', "\ufeffc"],
   );
 });
+
+test("lines that curl -d has joined are refused with the cure", async (t) => {
+  const { url } = await startTestNode(t);
+  for (const path of ["/store", "/replicate", "/v1/import"])
+    t.regex((await send(url, "POST", path, { body: '{"key":"a","value":1}{"key":"b","value":2}' })).text, /use --data-binary @FILE/, path);
+});
+
+test("another store's own use of our names is ignored and reported", async (t) => {
+  const { url, kv } = await startTestNode(t);
+  const own = { type: "hash", collection: "users", merge: true };
+  const posted = await send(url, "POST", "/store", { body: JSON.stringify({ key: "posted", value: {}, ...own }) });
+  t.deepEqual(posted.json.ignored, ["type", "merge", "collection"]);
+  const pairs = [0, -1, "never", 9e9].map((ttl) => ({ key: `ttl ${ttl}`, value: "!", ttl, encoding: "base64", ...own }));
+  const replicated = await send(url, "POST", "/replicate", { body: JSON.stringify(pairs) });
+  t.deepEqual(replicated.json.ignored, ["type", "ttl", "encoding", "merge", "collection"]);
+  t.deepEqual(
+    kv.list({ limit: 9 }).entries.map(({ value }) => [Buffer.from(value.value).toString(), value.rule, value.expiresAtMs]),
+    ["{}", ...pairs.map(() => '"!"')].map((text) => [text, "latest", 0]),
+  );
+});
