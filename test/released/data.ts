@@ -81,9 +81,10 @@ export async function readData(url: string): Promise<DataSnapshot> {
   };
 }
 
-/** Converts a line to the format of 0.1.0, which had no `ttl` and encoded typed text as base64 (intended-changes.ts). */
+/** Converts a line to the format of 0.1.0, which had no `ttl` or type, and encoded typed text as base64 (intended-changes.ts). */
 function asFirstReleased(line: string): string {
   return line
+    .replace(/,"(?:merge|collection)":"\w+"(?:,"fieldTtls":\{[^}]*\})?(?=\}[,\]]?$)/, "")
     .replace(/,"ttl":[\d.]+(?=\}[,\]]?$)/, "")
     .replace(/"value":("(?:[^"\\]|\\.)*"),("contentType":"[^"]*")(?=\}[,\]]?$)/, (_, text: string, type: string) => {
       return `"value":"${Buffer.from(JSON.parse(text) as string).toString("base64")}",${type},"encoding":"base64"`;
