@@ -2,7 +2,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { closeSync, constants, openSync, readFileSync, writeSync } from "node:fs";
+import { closeSync, constants, existsSync, openSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import type { ExecutionContext } from "ava";
 import { testOnLinux } from "../support/linux.ts";
@@ -27,11 +27,19 @@ function inTerminal(t: ExecutionContext, line: string) {
   t.teardown(() => child.kill("SIGKILL"));
   let screen = "";
   child.stdout.setEncoding("utf8").on("data", (text: string) => (screen += text));
-  return { type: (keys: string) => child.stdin.write(keys), screen: () => screen, closed: once(child, "close") };
+  return {
+    type: (keys: string) => child.stdin.write(keys),
+    screen: () => screen,
+    isOpen: () => child.exitCode === null,
+    closed: once(child, "close"),
+  };
 }
 
 const answers = (port: number) =>
-  waitFor("an answer", async () => (await fetch(`http://127.0.0.1:${port}/ping`).catch(() => undefined))?.ok);
+  waitFor(
+    "an answer",
+    async () => (await fetch(`http://127.0.0.1:${port}/ping`, { signal: AbortSignal.timeout(PATIENCE_MS) }).catch(() => undefined))?.ok,
+  );
 
 /** The node logs a warning for this before it closes the connection. */
 const makeItLog = (port: number) => sendRaw(`http://127.0.0.1:${port}`, "PING\r\nHost: localhost\r\n");
@@ -41,11 +49,15 @@ async function startAfterCtrlS(t: ExecutionContext, command: string) {
   const [port, folder] = [await freePort(), await temporaryFolder(t)];
   const terminal = inTerminal(t, `echo $$ > ${folder}/pid; read line; exec ${CONCORD} ${command} --port=${port} --data=${folder}/data`);
   terminal.type(`${CTRL_S}\n`);
+  const pidFile = join(folder, "pid");
+  const pid = await waitFor("the shell", () => existsSync(pidFile) && Number(readFileSync(pidFile, "utf8")));
+  // A node that waits for its terminal would outlive the test.
+  t.teardown(() => terminal.isOpen() && process.kill(pid, "SIGKILL"));
   await answers(port);
   await makeItLog(port);
   await answers(port);
   t.notRegex(terminal.screen(), /listens on/);
-  return { ...terminal, pid: Number(readFileSync(join(folder, "pid"), "utf8")) };
+  return { ...terminal, pid };
 }
 
 for (const command of ["serve --peers=", "up --nodes=1 --page-port=0"]) {
