@@ -13,7 +13,7 @@ import { rebuildAfterFix } from "../collections/rebuild.ts";
 import { arrivalOf, type Arrival, type ArrivalParts } from "./arrival.ts";
 import { shareOf, type StoreBudget } from "./budget.ts";
 import { NO_RECORD, siblingsIn } from "../data/codec.ts";
-import { withOriginals, TouchState, resolveTouches, touchesDeletedBy, touchesIn } from "./touches.ts";
+import { withOriginals, TouchState, resolveTouches, SKEW_MS, touchesDeletedBy, touchesIn } from "./touches.ts";
 import type { ScrubFix, Change, DotListener, LocalWrite, MergeOutcome, SiblingListener } from "./change.ts";
 import type { Context } from "../data/context.ts";
 import { checkEntry } from "./claims.ts";
@@ -262,7 +262,7 @@ export class Store {
     // One history has no concurrent writes to resolve, and a follower must not write.
     if (this.history?.isMerging === false) return outcome;
     // One new dot is the deletion's own. Any other may be a copy with a shorter TTL, which has expired.
-    if (after.length === 0 && unseen.length <= 1) this.touches.onDeleted(entry.key, before, nowMs);
+    if (after.length === 0 && unseen.length <= 1) this.touches.onDeleted(entry.key, before, nowMs + SKEW_MS);
     return resolveTouches(outcome, touches, this, nowMs);
   }
 

@@ -115,7 +115,7 @@ export function touchesIn(key: EntryKey, before: Siblings, after: Siblings, here
 }
 
 /** The cluster time agrees to about a second, so a value may have expired at a peer shortly before it does here. */
-const SKEW_MS = 2_000;
+export const SKEW_MS = 2_000;
 
 /**
  * Finds the local copies of values that a peer has deleted. The peer removes them too when they arrive, but it may leave or die first.

@@ -290,3 +290,18 @@ test("a node that has missed a shorter TTL does not take its end for a deletion"
   nodes.converge();
   for (const at of [0, 1, 2]) t.is(nodes.shown(at)?.value, "session");
 });
+
+test("a node whose clock is behind does not take an expiry for a deletion", async (t) => {
+  const nodes = await Placement.create(3, "latest");
+  nodes.put(0, "session", { expiresAtMs: nodes.nowMs + 5_000 });
+  nodes.converge();
+  nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
+  nodes.nowMs += 5_000;
+  nodes.sweep(0);
+  nodes.nowMs -= 50;
+  nodes.push(0, 2);
+  nodes.nowMs += 50;
+  nodes.push(1, 2);
+  nodes.converge();
+  for (const at of [0, 1, 2]) t.is(nodes.shown(at)?.value, "session");
+});
