@@ -54,10 +54,12 @@ export function createHttp({ ca, idleTimeoutMs }: HttpOptions): Http {
         path: input.slice(input.indexOf("/", "https://".length)),
         headers: headersOf(init),
         signal: init.signal ?? undefined,
+        // Unlike `setTimeout` of the request, it also limits the time to connect.
+        timeout: idleTimeoutMs,
       };
       return new Promise((resolve, reject) => {
         const sent = send(options);
-        sent.setTimeout(idleTimeoutMs, () => sent.destroy(idleTimeoutError(origin, idleTimeoutMs)));
+        sent.on("timeout", () => sent.destroy(idleTimeoutError(origin, idleTimeoutMs)));
         sent.on("error", (error) => reject(toReadableError(error, (sent.socket as { authorized?: boolean } | null)?.authorized === true)));
         sent.on("response", (incoming) => {
           sent.setTimeout(0);
