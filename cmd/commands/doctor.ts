@@ -32,7 +32,7 @@ interface StatusDetails {
   readonly version?: string;
   readonly merge?: readonly { readonly prefix: string; readonly policy: string }[];
   readonly access?: { readonly certificateUntil?: string };
-  readonly peers?: readonly Pick<NodeReport["peers"][number], "name" | "address" | "status" | "connects">[];
+  readonly peers?: readonly Pick<NodeReport["peers"][number], "name" | "address" | "status" | "connects" | "listed">[];
 }
 
 /** The result of probing a node without an access token. */
@@ -56,6 +56,8 @@ export interface Examination {
 /** Short, so that an unreachable node does not delay the report. */
 const PROBE_MS = 3_000;
 
+const NOT_REACHED: AccessProbe = { isReached: false, isMisnamed: false, isPrimary: false, reads: "not reached", writes: "not reached" };
+
 export const doctor = createCommand({
   name: "doctor",
   summary: "checks all nodes and reports what to fix",
@@ -75,14 +77,16 @@ export const doctor = createCommand({
     const response = await withClient(connection, (client) => client.request("GET", "/v1/cluster?history=true"));
     const reported = withComparableHashes(JSON.parse(response.text) as Cluster);
     const ca = await readCa(connection);
-    const probed = reported.nodes.map(async (node, i) => {
-      // For the first node, use the URL that the user gave, which is known to work from here.
-      const url = i === 0 ? connection.node : node.address;
-      return [node.address, await probeAccess(url, ca)] as const;
-    });
+    const probed = reported.nodes
+      .filter((node) => mayProbe(node, reported.nodes))
+      .map(async (node, i) => {
+        // For the first node, use the URL that the user gave, which is known to work from here.
+        const url = i === 0 ? connection.node : node.address;
+        return [node.address, await probeAccess(url, ca)] as const;
+      });
     const access = new Map(await Promise.all(probed));
     const nodes = reported.nodes.map((node) => {
-      const probe = access.get(node.address)!;
+      const probe = mayProbe(node, reported.nodes) ? access.get(node.address)! : NOT_REACHED;
       return { ...node, isCutOff: isCutOff(node, probe, connection.node), isPrimary: probe.isPrimary };
     });
     const cluster = { ...reported, nodes };
@@ -94,6 +98,11 @@ export const doctor = createCommand({
     return findings.some(({ isBad }) => isBad) ? EXIT.needsFix : EXIT.done;
   },
 });
+
+/** Spokes often advertise the same address, which leads to another node from here. */
+function mayProbe(node: ClusterNode, nodes: readonly ClusterNode[]): boolean {
+  return node.isSpoke !== true || (node.via === undefined && nodes.every((other) => other === node || other.address !== node.address));
+}
 
 async function probeAccess(node: string, ca: string | undefined): Promise<AccessProbe> {
   const client = createClient({ node, ca, timeoutMs: PROBE_MS });
@@ -202,12 +211,19 @@ function primaryFlagsOf({ status }: Examined): string {
 function oneSided(nodes: readonly Examined[]): Finding[] {
   return nodes.flatMap((node) =>
     (node.status?.peers ?? []).flatMap(({ name, address, status, connects }) => {
-      if (connects !== "this-node" || status === "dead") return [];
+      if (connects !== "this-node" || status === "dead" || isHubOf(node, address, nodes)) return [];
       const peer = name === "" ? address : name;
       const text = `Data is still replicated, because ${nameOf(node)} polls ${peer}. Fix the firewall, or the --address of ${nameOf(node)}.`;
       return [{ what: `${peer} cannot reach ${nameOf(node)}`, isBad: false, text }];
     }),
   );
+}
+
+/** In the default mode, a node that does not list its poller is a hub, and has no need to dial it. */
+function isHubOf(poller: Examined, address: string, nodes: readonly Examined[]): boolean {
+  const hub = nodes.find((node) => node.address === address)?.status;
+  if (hub === undefined || hub.primaryName !== undefined || hub.partitions !== undefined) return false;
+  return hub.peers?.some(({ name, listed: isListed }) => name === poller.name && isListed) === false;
 }
 
 function openAccess(nodes: readonly Examined[], access: Examination["access"]): Finding[] {
@@ -235,6 +251,7 @@ export interface Row extends Pick<AccessProbe, "reads" | "writes"> {
   readonly name: string;
   readonly address: string;
   readonly state: string;
+  readonly via?: string;
   /** The expiry date. */
   readonly certificateUntil: string | undefined;
   readonly diskFreeBytes: number | undefined;
@@ -246,11 +263,12 @@ function rowsOf({ cluster, access }: Examination): Row[] {
   return (cluster.nodes as readonly Examined[]).map((node) => {
     const { address, state, status } = node;
     const until = status?.access?.certificateUntil?.slice(0, "2027-01-31".length);
-    const { reads, writes } = access.get(address) ?? { reads: "not reached", writes: "not reached" };
+    const { reads, writes } = (mayProbe(node, cluster.nodes) ? access.get(address) : undefined) ?? NOT_REACHED;
     return {
       name: nameOf(node),
       address,
       state: node.isCutOff === true ? "cut off" : state,
+      ...(node.via !== undefined && { via: node.via }),
       reads,
       writes,
       certificateUntil: until,
@@ -276,8 +294,15 @@ function render(examination: Examination, findings: readonly Finding[], output: 
   const paint = createPaint(output);
   const width = widthOf(output);
   const heading = ["NODE", "ADDRESS", "STATE", "READING", "WRITING", "CERTIFICATE UNTIL", "DISK FREE"];
-  const rows = rowsOf(examination).map(({ name, address, state, reads, writes, certificateUntil, diskFreeBytes }) => [
-    ...[printable(name), printable(address), state, reads, writes, certificateUntil ?? "-"],
+  const rows = rowsOf(examination).map(({ name, address, state, via, reads, writes, certificateUntil, diskFreeBytes }) => [
+    ...[
+      printable(name),
+      printable(address),
+      via === undefined ? state : `${state} via ${printable(via)}`,
+      reads,
+      writes,
+      certificateUntil ?? "-",
+    ],
     diskFreeBytes === undefined ? "-" : bytesText(diskFreeBytes),
   ]);
   const [first = "", ...others] = table([heading, ...rows]);

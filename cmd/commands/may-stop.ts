@@ -5,7 +5,7 @@ import { ClientError } from "../../lib/client/sdk/error.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, usageFailure } from "../cli/exit.ts";
-import { printable } from "../cli/terminal.ts";
+import { printable, type Output } from "../cli/terminal.ts";
 
 const POLL_MS = 300;
 
@@ -31,7 +31,7 @@ export const mayStop = createCommand({
     const untilMs = performance.now() + readWaitMs(wait);
     const reason = await withClient(connection, async (client) => {
       for (let reported: string | undefined; ; await pause(POLL_MS)) {
-        const why = await whyNot(client, untilMs);
+        const why = await whyNot(client, untilMs, stderr);
         if (why === undefined || performance.now() >= untilMs) return why;
         if (why !== reported) stderr.write(`waiting: ${printable(why)}\n`);
         reported = why;
@@ -49,10 +49,14 @@ function readWaitMs(wait = "0"): number {
 }
 
 /** Undefined if the node may be stopped. */
-async function whyNot(client: Client, untilMs: number): Promise<string | undefined> {
+async function whyNot(client: Client, untilMs: number, stderr: Output): Promise<string | undefined> {
   try {
-    const { status } = await client.request("GET", "/v1/may-stop");
-    if (status === 200) return undefined;
+    const { status, text } = await client.request("GET", "/v1/may-stop");
+    if (status === 200) {
+      const { warnings = [] } = JSON.parse(text) as { readonly warnings?: readonly string[] };
+      for (const warning of warnings) stderr.write(`warning: ${printable(warning)}\n`);
+      return undefined;
+    }
     throw new ClientError("not-a-node", `the server at ${client.node} cannot answer this: it is no Concord node, or older than 0.4.0`);
   } catch (error) {
     const refusal = error instanceof ClientError ? error : (error as Error).cause;

@@ -120,12 +120,13 @@ function renderMembers({ cluster, members: rows }: MembersResponse, nowMs: numbe
   return `${[title, "", paint("bold", first), ...lines].join("\n")}\n`;
 }
 
-function cellsOf({ id, name, addresses, state, asked, sinceMs, inSync, lagMs }: MemberRow, nowMs: number): string[] {
-  const data = asked === true ? "this node" : inSync === undefined ? "" : inSync ? "in sync" : `differs for ${durationText(lagMs ?? 0)}`;
+function cellsOf({ id, name, addresses, state, asked, sinceMs, inSync, lagMs, via }: MemberRow, nowMs: number): string[] {
+  const away = lagMs === undefined ? "" : `last in sync ${durationText(lagMs)} ago`;
+  const data = asked === true ? "this node" : inSync === undefined ? away : inSync ? "in sync" : `differs for ${durationText(lagMs ?? 0)}`;
   return [
     name === "" ? "?" : printable(name),
     addresses[0] ?? "",
-    state,
+    via === undefined ? state : `${state} via ${printable(via)}`,
     sinceMs === undefined ? "" : durationText(nowMs - sinceMs),
     data,
     id,

@@ -234,15 +234,24 @@ export const RESULTS: Readonly<Record<string, string>> = {
   interrupted: "interrupted, will be repeated",
 };
 
-function rowOf({ name, address, status: state, sinceMs, roundTripMs, inSync, connects }: ReportedPeer, nowMs: number): string[] {
+function rowOf(peer: ReportedPeer, nowMs: number): string[] {
+  const { name, address, sinceMs, roundTripMs, inSync, lagMs } = peer;
+  const lag = lagMs === undefined ? "-" : `last in sync ${durationText(lagMs)} ago`;
   return [
     name === "" ? "-" : escaped(name),
     address,
-    connects === undefined || (state === "dead" && connects === "this-node") ? STATES[state] : `${STATES[state]}: ${CONNECTS[connects]}`,
+    stateOf(peer),
     durationText(nowMs - sinceMs),
     roundTripMs === undefined ? "-" : `${roundTripMs < 10 ? roundTripMs.toFixed(1) : Math.round(roundTripMs)} ms`,
-    inSync === undefined ? "-" : inSync ? "in sync" : "lag",
+    inSync === undefined ? lag : inSync ? "in sync" : "lag",
   ];
+}
+
+function stateOf({ status: state, connects, via }: ReportedPeer): string {
+  if (via !== undefined) return `${STATES[state]} via ${escaped(via)}`;
+  return connects === undefined || (state === "dead" && connects === "this-node")
+    ? STATES[state]
+    : `${STATES[state]}: ${CONNECTS[connects]}`;
 }
 
 const STATES: Readonly<Record<ReportedPeer["status"], string>> = { unknown: "unknown", alive: "up", suspect: "up, slow", dead: "down" };
@@ -254,7 +263,7 @@ const CONNECTS: Readonly<Record<NonNullable<ReportedPeer["connects"]>, string>> 
 
 function paintRow(row: string, peer: ReportedPeer | undefined, paint: Paint): string {
   if (peer?.status === "dead") return paint("red", row);
-  return peer?.status === "alive" && peer.inSync === true ? paint("green", row) : paint("yellow", row);
+  return peer?.status === "alive" && (peer.inSync === true || peer.via !== undefined) ? paint("green", row) : paint("yellow", row);
 }
 
 export function bytesText(bytes: number): string {

@@ -1,5 +1,6 @@
 /** The default settings of a replica, each with its reason. */
 import { SEEN_RANGES_MAX } from "../core/wire/extras.ts";
+import { PEER_TIMEOUT_MS } from "../core/wire/slow-links.ts";
 import type { ReplicaOptions } from "./replica/replica.ts";
 
 /** Enough for a document or an image. Far below the limit per key, so that a few siblings always fit. */
@@ -11,7 +12,7 @@ export const REPLICA_DEFAULTS: ReplicaDefaults = {
   /** The default of the base protocol. A difference is detected within ten seconds, at a cost of tens of bytes per second. */
   pingEveryMs: 10_000,
   /** One and a half ping intervals, so that one slow reply does not mark a peer dead. */
-  timeoutMs: 15_000,
+  timeoutMs: PEER_TIMEOUT_MS,
   /** A page is built in milliseconds, so five seconds of silence mean that the response was lost. */
   answerTimeoutMs: 5_000,
   /** Shorter than the ping interval, but enough to stagger a handful of nodes. */

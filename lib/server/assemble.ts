@@ -20,6 +20,7 @@ import { withQuorumReads } from "../cluster/kv/quorum-writes.ts";
 import { KeyFetcher } from "../cluster/maintenance/first-copy.ts";
 import { createKv } from "../cluster/kv/kv.ts";
 import { partitionedStores } from "../cluster/kv/kv-stores.ts";
+import { forSlowLinks } from "../core/wire/slow-links.ts";
 import { Node } from "../cluster/node/node.ts";
 import { Replica, type ReplicaOptions } from "../cluster/replica/replica.ts";
 import { THIS_PROCESS } from "../core/interface/requester.ts";
@@ -304,7 +305,7 @@ function createCore(resources: Resources, options: NodeOptions) {
     later: afterAtLeast,
     saveVoterRecord: resources.voters?.save,
   });
-  const httpLinks = createHttpLinks(node, clock, { address, timeoutMs, ...access.outgoing }, modes.ring?.RING_LINK_LIMITS);
+  const httpLinks = createHttpLinks(node, clock, { address, timeoutMs, pingEveryMs, ...access.outgoing }, modes.ring?.RING_LINK_LIMITS);
   const stores = data.ring && partitionedStores(data.ring.stores);
   const ownKv = createKv({ node, storage, stores, clock, name, address, valueBytesMax, later, sideOf: httpLinks.sideOf });
   // A primary holds every acknowledged write.
@@ -373,6 +374,8 @@ function replicaOptionsOf({ name, address, id, peers, voters, parts }: Resources
   const memberOptions = { cluster, gossipPeers, joins, expectsOthers: joins || mqtt !== undefined, remembered };
   return {
     ...REPLICA_DEFAULTS,
+    answerTimeoutMs: forSlowLinks(REPLICA_DEFAULTS.answerTimeoutMs, timeoutMs ?? 0),
+    pushTimeoutMs: forSlowLinks(REPLICA_DEFAULTS.pushTimeoutMs, timeoutMs ?? 0),
     ...options.tuning,
     ...definedOf({ pingEveryMs, timeoutMs }),
     name,

@@ -30,6 +30,7 @@ export function createCommands(deps: CommandsDeps): Commands {
     transport,
     later,
     members: () => node.replica.membership.members(),
+    recipientsAt: (peer) => node.replica.members.relays.recipientsAt(node.replica.membership.find(peer)!),
     firstExchange: random.uint32(),
     onPublished: (publications) => publications.forEach((publication) => runner.store.channels.deliver(publication)),
     subscribersOf: (channel) => runner.store.channels.countSubscribers(channel),

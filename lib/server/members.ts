@@ -7,7 +7,7 @@ import type { VotersStatus } from "../core/interface/voters.ts";
 import type { Clock } from "../core/ports.ts";
 import type { Node } from "../cluster/node/node.ts";
 import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
-import type { ClusterMember, Replica } from "../cluster/replica/replica.ts";
+import type { ClusterMember, RemoteMember, Replica } from "../cluster/replica/replica.ts";
 import { joinNode } from "./join.ts";
 import type { HttpLinks } from "./links/http-links.ts";
 
@@ -38,7 +38,7 @@ export interface MembersDeps {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly node: Pick<Node, "operate" | "discovered" | "primary">;
-  readonly links: Pick<HttpLinks, "request">;
+  readonly links: Pick<HttpLinks, "request" | "sideOf">;
   readonly group?: Group | undefined;
 }
 
@@ -53,10 +53,13 @@ export interface MemberRow {
   readonly lagMs?: number;
   readonly joined: boolean;
   readonly why?: string;
+  readonly via?: string;
 }
 
 export interface Members {
   list(): { readonly cluster: { readonly name?: string; readonly id?: string }; readonly members: readonly MemberRow[] };
+  /** What the other members would lose without this node. */
+  warnings(): string[];
   /** Finds a member by name, address or id. Throws `invalid`. */
   find(name: string): MemberRow;
   /** Why the member can neither leave nor be forgotten; undefined if it is no voter. */
@@ -104,13 +107,14 @@ export function createMembers(deps: MembersDeps): Members {
   /** Members whose leave this node has forwarded and not yet reported as done: their ids, by the name that the caller used. */
   const forwarded = new Map<string, string>();
 
-  const rowOf = (member: ClusterMember): MemberRow => ({
+  const rowOf = (member: ClusterMember, lagMs = member.lagMs(clock.now().monotonicMs)): MemberRow => ({
     id: formatIncarnation(member.id),
     name: member.name,
     addresses: member.routes,
     state: STATES[member.status],
     sinceMs: Math.round(member.sinceMs),
-    ...(member.summary !== undefined && { inSync: member.isInSync, lagMs: member.lagMs(clock.now().monotonicMs) ?? 0 }),
+    ...(member.summary !== undefined && { inSync: member.isInSync }),
+    ...(lagMs !== undefined && { lagMs }),
     joined: member.hasJoined,
     ...(!member.isUp && member.whyDown !== undefined && { why: member.whyDown }),
   });
@@ -119,7 +123,8 @@ export function createMembers(deps: MembersDeps): Members {
   const list = (withDormant = false): readonly MemberRow[] => {
     const [ownRow, ...others] = exchange.rows;
     const known = membership.members();
-    const ids = new Set(known.map(({ id }) => id));
+    const { remote } = exchange.relays;
+    const ids = new Set([...known, ...remote].map(({ id }) => id));
     const here: MemberRow = {
       id: formatIncarnation(self.id),
       name: ownName,
@@ -131,7 +136,8 @@ export function createMembers(deps: MembersDeps): Members {
     const uncontacted = others.filter(({ id, belongs, hasJoined }) => belongs === "here" && (hasJoined || withDormant) && !ids.has(id));
     return [
       here,
-      ...known.map(rowOf),
+      ...known.map((member) => rowOf(member)),
+      ...remote.map(rowOfRemote),
       ...uncontacted.map(({ id, name, addresses, hasJoined }): MemberRow => ({
         id: formatIncarnation(id),
         name,
@@ -165,6 +171,7 @@ export function createMembers(deps: MembersDeps): Members {
       const { name, ids } = exchange.cluster;
       return { cluster: { ...(name !== "" && { name }), ...(ids.length > 0 && { id: formatIncarnation(ids[0]!) }) }, members: list() };
     },
+    warnings: () => exchange.relays.warnings,
     find,
     whyStays,
     async leave(name) {
@@ -180,6 +187,8 @@ export function createMembers(deps: MembersDeps): Members {
       checkRemovable(row);
       if (row.asked === true) return own.request();
       const member = membership.find(row.addresses[0] ?? "");
+      if (row.via !== undefined || (member?.isUp === true && links.sideOf(member.address) === "peer"))
+        throw new ConcordError("invalid", `this node cannot dial ${row.name}: run concord leave on that machine`);
       if (member?.isUp !== true)
         throw new ConcordError(
           "invalid",
@@ -210,6 +219,11 @@ export function createMembers(deps: MembersDeps): Members {
     onEvent: own.onEvent,
     left: own.left,
   };
+}
+
+function rowOfRemote({ id, name, address, hasJoined, sinceMs, via, why }: RemoteMember): MemberRow {
+  const row = { id: formatIncarnation(id), name, addresses: [address], sinceMs: Math.round(sinceMs), joined: hasJoined };
+  return via === undefined ? { ...row, state: "down", why: why! } : { ...row, state: "up", via };
 }
 
 /** A member whose name a running one has taken over is a replaced machine, and no longer the voter. */

@@ -7,7 +7,7 @@ import { isUp, LEAVE_FAILURE_MESSAGES, type MemberRow, type Members } from "./me
 import type { RingOperations } from "./ring/operations.ts";
 
 export interface PreviewDeps {
-  readonly members: Pick<Members, "list" | "find" | "whyStays">;
+  readonly members: Pick<Members, "list" | "find" | "whyStays" | "warnings">;
   readonly ring: RingOperations | undefined;
   readonly agreement: { view(): AgreementView } | undefined;
 }
@@ -27,7 +27,8 @@ export async function previewChange({ members, ring, agreement }: PreviewDeps, c
   const isOnlyInGroup = group?.members.some((one) => one.name === name) === true && rows.every((row) => row.name !== name);
   const member = isOnlyInGroup ? absentMember(name!) : name === undefined ? rows[0]! : members.find(name);
   const others = rows.filter(({ id, addresses }) => id !== member.id || addresses[0] !== member.addresses[0]);
-  const preview = ring === undefined ? previewFullCopies(kind, member, others) : await ring.previewRemoval(kind, member);
+  const warnings = member.asked === true ? members.warnings() : [];
+  const preview = ring === undefined ? { ...previewFullCopies(kind, member, others), warnings } : await ring.previewRemoval(kind, member);
   const whyStays = members.whyStays(member);
   const refusals = whyStays === undefined ? refusalsOf(kind, member, others) : [whyStays];
   return withGroup(refusals.length > 0 ? { ...preview, refusals } : preview, group, { kind, name: member.name });

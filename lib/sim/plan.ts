@@ -12,6 +12,8 @@ export interface Plan {
   readonly ring?: PlannedRing;
   /** Set if the nodes run with `--primary`. */
   readonly primary?: PlannedPrimary;
+  /** Set for a star: this many of the first nodes are its hubs. */
+  readonly hubs?: number;
   /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
   /** Sorted by time. */
@@ -96,6 +98,7 @@ export interface PlannedFailure {
 
 /** Many plans set these limits low, so that a few dozen keys reach code that needs millions in production. */
 export interface Settings {
+  readonly pingEveryMs?: number;
   readonly recentDeletionsMax: number;
   readonly answerBytesMax: number;
   readonly answerStepMax: number;

@@ -151,6 +151,10 @@ export interface ClusterNode {
   /** How long its data has differed from that of the queried node. */
   readonly lagMs?: number;
   readonly status?: NodeReport;
+  /** The queried node cannot dial it, and does not need to. So it has no status. */
+  readonly isSpoke?: boolean;
+  /** The name of the node that relays to it. */
+  readonly via?: string;
   /** Set by doctor: the node is down for the queried node, but answers the operator. */
   readonly isCutOff?: boolean;
   /** Set by doctor: the node tells the operator that it is the primary. */

@@ -16,6 +16,7 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   background: () => import("./age/background.ts"),
   absence: () => import("./age/absence.ts"),
   capacity: () => import("./age/capacity.ts"),
+  sites: () => import("./cluster/sites.ts"),
   wire: () => import("./wire.ts"),
   ring: () => import("./ring/ring.ts"),
 };

@@ -320,6 +320,18 @@ test.serial("a leave of the node that accepted the writes", async (t) => {
   await holdsKinds(t, nodes[1]);
 });
 
+test.serial("from one spoke to another, through their hub", async (t) => {
+  const shared = newCluster();
+  const hub = await start(t, shared);
+  const spokes: TestNode[] = [];
+  for (const closed of await freePorts(2))
+    spokes.push(await start(t, { ...shared, join: [hub.url], address: `http://localhost:${closed}` }));
+  await until("the hub relays", () => spokes.every(({ kv }) => kv.status().peers.some(({ via }) => via !== undefined)), spokes);
+  await writeKinds(t, spokes[0]!);
+  await until("the spokes hold the same", () => spokes[0]!.kv.hash() === spokes[1]!.kv.hash(), spokes);
+  await holdsKinds(t, spokes[1]!);
+});
+
 test.serial("a move of every partition on a ring, with reads through the other node", async (t) => {
   const options = { ...newCluster(), ...RING, copies: 1 };
   const first = await startTestNode(t, { ...options, name: "first" });

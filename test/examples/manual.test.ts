@@ -28,8 +28,8 @@ function notices(scene: Scene, text: string, action: () => Promise<unknown>): Pr
   return waitFor(`a line with ${text}`, async () => (await action(), scene.lastLines.find((line) => line.includes(text))));
 }
 
-async function getJson<T>(scene: Scene, path: string): Promise<T> {
-  return (await (await fetch(`http://127.0.0.1:${scene.port(8001)}${path}`)).json()) as T;
+async function getJson<T>(scene: Scene, path: string, port = 8001): Promise<T> {
+  return (await (await fetch(`http://127.0.0.1:${scene.port(port)}${path}`)).json()) as T;
 }
 
 const put = (scene: Scene, key: string): Promise<Response> =>
@@ -114,6 +114,16 @@ test.serial("the pages with keys, tokens and TLS", async (t) => {
   await scene.prepare("rm -r data");
   await scene.node(8002, { clusterKeyFile: scene.path("cluster.key") });
   await scene.page("membership", { from: "10.0.0.3" });
+});
+
+test.serial("the page on several sites", async (t) => {
+  const scene = await Scene.open(t);
+  await scene.page("sites", { before: "concord members" });
+  const peersAt = async (port: number) =>
+    (await getJson<{ readonly peers: readonly { readonly via?: string }[] }>(scene, "/status", port)).peers;
+  await waitFor("the hub to relay", async () => (await peersAt(8002)).some(({ via }) => via === "hub"));
+  await scene.page("sites", { from: "concord members" });
+  t.is(await waitFor("the relayed write", async () => (await getJson(scene, "/v1/kv/order/1", 8003)) === 3), true);
 });
 
 test.serial("the MQTT page", async (t) => {

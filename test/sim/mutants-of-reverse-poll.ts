@@ -23,4 +23,16 @@ export const REVERSE_POLL_MUTANTS: readonly Mutant[] = [
     replace: "else if (poller !== undefined) return;",
     faults: ["one-side", "crash"],
   },
+  {
+    name: "a spoke of a large star pings only its neighbours",
+    file: "lib/cluster/membership/neighbours.ts",
+    find: "return this.isLarge && !this.isDependent && !this.#isHub;",
+    replace: "return this.isLarge;",
+  },
+  {
+    name: "a member that cannot be dialled stays a dead peer",
+    file: "lib/cluster/membership/relays.ts",
+    find: "if (!hasAnswered(member)) return via !== undefined || isSpoke;",
+    replace: "if (!hasAnswered(member)) return via === undefined && isSpoke;",
+  },
 ];

@@ -8,7 +8,7 @@ import { Machine } from "../../lib/sim/world/machine.ts";
 import { Network } from "../../lib/sim/world/network.ts";
 import { World } from "../../lib/sim/world/world.ts";
 
-const SETTINGS = {
+export const SETTINGS = {
   ...{ recentDeletionsMax: 1_000, answerBytesMax: 400, answerStepMax: 32, pushKeysMax: 1_000, dropsAllowed: 1_000, dropShareMax: 0.5 },
   ...{ entryBytes: 64, firstCells: 96, linkMs: 5, diskMs: 5, gatherMs: -1 },
 };
@@ -33,8 +33,8 @@ export class VirtualCluster {
   readonly #clients: Clients;
   #operations = 0;
 
-  constructor(nodes: readonly PlannedNode[], mode: Pick<Plan, "ring" | "primary"> = {}) {
-    const plan: Plan = { seed: 1, nodes, settings: SETTINGS, ...mode, operations: [], faults: [], endMs: 0 };
+  constructor(nodes: readonly PlannedNode[], mode: Partial<Pick<Plan, "ring" | "primary" | "faults" | "settings">> = {}) {
+    const plan: Plan = { seed: 1, nodes, settings: SETTINGS, operations: [], faults: [], endMs: 0, ...mode };
     this.world = new World(plan, true);
     this.network = new Network(this.world);
     this.#machines = new Map(nodes.map((node) => [node.name, new Machine(this.world, this.network, node)]));

@@ -63,7 +63,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
     clients: () => [...sockets].filter(([socket]) => !socket.destroyed).map(([, connection]) => connection),
     statistics: new Statistics(),
     census: new Census(kv, stopping),
-    peersUp: () => kv.status().peers.filter(({ status }) => status === "alive").length,
+    peersUp: () => kv.status().peers.filter(({ status, via }) => status === "alive" && via === undefined).length,
     commands: new Map<string, CommandInfo>([...COMMANDS, ...offered.map((command) => [command.name, command] as const)]),
   };
   store.nodeCommands.set(INFO.name, {

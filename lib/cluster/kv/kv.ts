@@ -40,7 +40,7 @@ import { show, showEach, tokenOf, WriteReceipt, WrittenValues, writeErrorOf, typ
 import type { Node } from "../node/node.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
 import { memberSumOf } from "../replica/reads.ts";
-import type { ClusterMember, Operation } from "../replica/replica.ts";
+import type { ClusterMember, RemoteMember, Operation } from "../replica/replica.ts";
 
 export interface KvDeps {
   readonly node: Node;
@@ -221,7 +221,10 @@ export function createKv(deps: KvDeps): NodeKv {
       name: deps.name,
       address: deps.address,
       ...sizesOf(stores),
-      peers: node.replica.membership.members().map((member) => viewMember(member, clock.now().monotonicMs, deps.sideOf?.(member.address))),
+      peers: [
+        ...node.replica.membership.members().map((member) => viewMember(member, clock.now().monotonicMs, deps.sideOf?.(member.address))),
+        ...node.replica.members.relays.remote.map(viewRemote),
+      ],
       ...repairsNow(node.replica, clock.now()),
       sketchReady: node.replica.sketchReady,
       lastRepair,
@@ -397,6 +400,11 @@ function viewMember(member: ClusterMember, monotonicMs: number, connects: Member
   const why = status === "dead" ? member.whyDown : undefined;
   const inSync = member.summary === undefined ? undefined : member.differed === 0;
   return { address, ...moved, name, status, listed, sinceMs, roundTripMs, inSync, lagMs: member.lagMs(monotonicMs), why, connects };
+}
+
+function viewRemote({ address, name, sinceMs, via, why }: RemoteMember): MemberView {
+  const status = via === undefined ? "dead" : "alive";
+  return { address, name, status, listed: false, sinceMs, roundTripMs: undefined, inSync: undefined, why, via };
 }
 
 /** A watcher's exception must not disturb the node. It is reported to the embedding program instead. */

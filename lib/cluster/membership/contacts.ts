@@ -70,8 +70,9 @@ export class Contacts {
     });
   }
 
-  get absences(): Absences | undefined {
-    const absent = this.holders.filter(({ id, member }) => id !== "" && member?.isUp !== true);
+  /** `isRelayed`: a peer reaches the member, so it is in contact. */
+  absences(isRelayed: (id: string) => boolean): Absences | undefined {
+    const absent = this.holders.filter(({ id, member }) => id !== "" && member?.isUp !== true && !isRelayed(id));
     return absent.length === 0 ? undefined : new Map(absent.map(({ id, contactMs }) => [id, contactMs]));
   }
 

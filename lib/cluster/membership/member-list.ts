@@ -165,7 +165,11 @@ export class MemberList {
     const goneMs = isGone ? (known !== undefined && known.goneMs > 0 ? known.goneMs : Math.max(1, wallMs)) : 0;
     if (isNewer) this.#rows.set(received.id, { ...received, goneMs });
     else if (received.version === known.version)
-      this.#rows.set(received.id, { ...known, addresses: mergeAddresses(known.addresses, received.addresses) });
+      this.#rows.set(received.id, {
+        ...known,
+        addresses: mergeAddresses(known.addresses, received.addresses),
+        ...(received.isCapable === true && { isCapable: true }),
+      });
     return isNewer;
   }
 

@@ -4,6 +4,8 @@ import type { Unfit } from "../../core/wire/extras.ts";
 import type { Summary } from "../../core/wire/message.ts";
 import type { Wholeness } from "../../core/wire/wholeness.ts";
 
+const NEAR_MS_MAX = 10;
+
 export class ClusterMember {
   /** The address at which the peer was first known. It is the peer's unique key on this node. */
   readonly address: string;
@@ -51,6 +53,8 @@ export class ClusterMember {
   /** Why it was last found to be down. */
   whyDown: string | undefined;
   roundTripMs: number | undefined;
+  /** Any one round trip may include a busy moment. */
+  shortestRoundTripMs = Infinity;
   summary: Summary | undefined;
   /** What it has last said. Undefined if it runs 0.9.0 or older, or if both nodes are whole. */
   wholeness: Wholeness | undefined;
@@ -97,6 +101,11 @@ export class ClusterMember {
   /** True if the peer responds, even slowly. Messages are only sent to peers that are up. */
   get isUp(): boolean {
     return this.status === "alive" || this.status === "suspect";
+  }
+
+  /** The peer is on another network, so bytes cost more than compressing them. */
+  get isFar(): boolean {
+    return this.roundTripMs !== undefined && this.shortestRoundTripMs > NEAR_MS_MAX;
   }
 
   /** How long the peer has been out of sync: 0 while in sync, undefined before the first comparison. */

@@ -6,6 +6,10 @@
  * with larger gaps. Any node is then a few hops from any other, even if some are down. All nodes have the same member list, so they compute
  * the same topology.
  */
+import type { MemberList } from "./member-list.ts";
+import type { ClusterMember } from "./member.ts";
+import type { Membership } from "./membership.ts";
+import type { Relays } from "./relays.ts";
 
 /** Up to this cluster size, every node pings every other node. */
 export const PING_ALL_MAX = 16;
@@ -30,4 +34,65 @@ export function neighboursOf(own: string, ids: readonly string[], count = Math.c
     all.add(ids[(at - steps + ids.length) % ids.length]!);
   }
   return { pinged, all };
+}
+
+/**
+ * This node's neighbours, as far as the network allows. A spoke cannot dial most of them, so it pings all its peers instead and tells them
+ * that it depends on them. So does its hub, once most peers depend on it.
+ */
+export class Neighbourhood {
+  readonly #membership: Membership;
+  readonly #list: MemberList;
+  readonly #relays: Relays;
+  readonly #compute: (ids: readonly string[]) => Neighbours | undefined;
+  /** Cached for the member list with this hash. */
+  #ring: { readonly hash: string; readonly are: Neighbours | undefined } | undefined;
+  /** As of the last tick, like the next two. */
+  isDependent = false;
+  #isHub = false;
+  #dependents: ReadonlySet<string> = new Set();
+
+  constructor(membership: Membership, list: MemberList, relays: Relays, compute: (ids: readonly string[]) => Neighbours | undefined) {
+    this.#membership = membership;
+    this.#list = list;
+    this.#relays = relays;
+    this.#compute = compute;
+  }
+
+  /** The cluster is too large for a full mesh. */
+  get isLarge(): boolean {
+    return this.#neighbours !== undefined;
+  }
+
+  /** Some peers get this node's writes only from others. */
+  get isSparse(): boolean {
+    return this.isLarge && !this.isDependent && !this.#isHub;
+  }
+
+  /** A peer that is not on the member list yet is always pinged, to identify it. */
+  isPinged(id: string): boolean {
+    return !this.isSparse || this.#neighbours!.pinged.has(id) || this.#dependents.has(id) || this.#list.find(id)?.belongs !== "here";
+  }
+
+  /** The peers that receive pushes from this node. */
+  members(): readonly ClusterMember[] {
+    const all = this.#membership.members();
+    return this.isSparse ? all.filter(({ id }) => this.#neighbours!.all.has(id) || this.isPinged(id)) : all;
+  }
+
+  update(): void {
+    const pinged = [...(this.#neighbours?.pinged ?? [])];
+    const isLost = (id: string) => this.#relays.isRemote(id) || this.#membership.findNode({ id, instance: "" })?.status === "dead";
+    this.isDependent = this.isLarge && (this.#relays.isSpoke || 2 * pinged.filter(isLost).length > pinged.length);
+    const members = this.isLarge ? this.#membership.members() : [];
+    const dependents = members.filter((member) => this.#relays.reportOf(member)?.isDependent === true);
+    this.#dependents = new Set(dependents.map(({ id }) => id));
+    this.#isHub = 2 * dependents.filter(({ isUp }) => isUp).length > members.filter(({ isUp }) => isUp).length;
+  }
+
+  get #neighbours(): Neighbours | undefined {
+    const { hash, ids } = this.#list;
+    if (this.#ring?.hash !== hash) this.#ring = { hash, are: this.#compute(ids) };
+    return this.#ring.are;
+  }
 }

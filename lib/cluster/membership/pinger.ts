@@ -58,6 +58,8 @@ export interface GossipView {
   isUp(id: string, now: Now): boolean | undefined;
   /** True if other nodes have seen the member more recently than this node. */
   isSeenElsewhere(member: ClusterMember): boolean;
+  /** The addresses of remote members (relays.ts) that are due for a ping. */
+  takeDials?(now: Now): string[];
 }
 
 /** The result of handling a ping or a pong. */
@@ -109,7 +111,7 @@ export class Pinger {
       if (isPinged && this.#isDue(member, now)) outputs.push(this.#ping(member, summary(), now));
       else if (isPinged) outputs.push(...this.#repeatPing(member, summary, now));
     }
-    for (const to of this.#membership.takeOwnAddresses(now))
+    for (const to of [...this.#membership.takeOwnAddresses(now), ...(this.#gossip?.takeDials?.(now) ?? [])])
       outputs.push({ type: "send", to, message: this.#message("ping", this.#nextExchange(), summary()) });
     outputs.push(...this.#learnUnknownNodes(summary, now));
     // Removing the last peer that was down also means that all peers are up.
@@ -401,6 +403,7 @@ export class Pinger {
 
   #recordPong(member: ClusterMember, sentMs: number, now: Now): void {
     member.roundTripMs = now.monotonicMs - sentMs;
+    member.shortestRoundTripMs = Math.min(member.shortestRoundTripMs, member.roundTripMs);
     member.ping = undefined;
     member.needsAnotherPing = false;
     member.lastSeenMs = now.monotonicMs;

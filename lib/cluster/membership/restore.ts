@@ -1,9 +1,11 @@
 /** What a node saves about its members, and how the next run adds them to the configured peers. */
 import type { Now } from "../../core/ports.ts";
 import type { Remembered, SavedMember } from "../../core/wire/member-gossip.ts";
+import { MESSAGES } from "../../core/wire/message.ts";
 import type { ConfiguredAddresses } from "./configured-addresses.ts";
 import type { ClusterMember } from "./member.ts";
 import type { Membership } from "./membership.ts";
+import { hasAnswered, memberOfRow } from "./relays.ts";
 
 /** `contactMs`: see contacts.ts. */
 export function rowToSave(membership: Membership, saved: SavedMember, contactMs: number | undefined): SavedMember {
@@ -22,8 +24,8 @@ export function rowToSave(membership: Membership, saved: SavedMember, contactMs:
 
 /** Differs whenever the state must be saved again. */
 export function changesIn({ cluster, members, configured }: Remembered): string {
-  const rows = members.map(({ id, version, belongs, storesMembers, storesStreams, storesGroups, contactMs, isDormant }) =>
-    [id, version, belongs, storesMembers, storesStreams, storesGroups, contactMs, isDormant].join(),
+  const rows = members.map(({ id, version, belongs, storesMembers, storesStreams, storesGroups, contactMs, isDormant, isCapable }) =>
+    [id, version, belongs, storesMembers, storesStreams, storesGroups, contactMs, isDormant, isCapable].join(),
   );
   return [JSON.stringify(configured), ...cluster.ids, String(cluster.isAlone), ...rows].join();
 }
@@ -63,6 +65,17 @@ function restoreMove(membership: Membership, member: ClusterMember, from: string
   member.dropRoute(to);
   member.routes.unshift(to);
   member.currentAddress = to;
+}
+
+/** A peer that has not answered this process gets the abilities that the member list reports. */
+export function adoptAbilities(membership: Membership, rows: readonly SavedMember[]): void {
+  if (membership.members().every((member) => hasAnswered(member) || member.reads > 0)) return;
+  for (const row of rows) {
+    const member = row.isCapable === true && row.belongs === "here" ? memberOfRow(membership, row) : undefined;
+    if (member === undefined || hasAnswered(member)) continue;
+    member.storesMembers = member.storesStreams = member.storesGroups = true;
+    member.reads = MESSAGES.publish.number;
+  }
 }
 
 /** A list without a cluster name was saved by 0.2.0, so its members count as that old until they say otherwise. */

@@ -2,15 +2,19 @@
  * Forwards pub/sub messages from this node to the subscribers on other nodes.
  *
  * One message per peer is in flight at a time. This keeps publications in order, and those that arrive meanwhile are sent together.
- * Delivery is best effort: a peer misses publications while it is down or its queue is full.
+ * Delivery is best effort: a peer misses publications while it is down or its queue is full. A relay (../membership/relays.ts) forwards
+ * them for one hop. They are never sent again by another relay, so no subscriber gets one twice.
  */
 import { MESSAGES, PUBLICATIONS_MAX, type Publication, type Publish, type PublishAck } from "../../core/wire/message.ts";
+import { isRecipient, NOBODY, type Recipients } from "../../core/wire/relay.ts";
 import type { Transport } from "../../core/wire/transport.ts";
 import type { ClusterMember } from "../replica/replica.ts";
 
 export interface BroadcastDeps {
   readonly transport: Transport;
-  readonly members: () => readonly Pick<ClusterMember, "address" | "route" | "isUp" | "reads">[];
+  readonly members: () => readonly Pick<ClusterMember, "address" | "route" | "isUp" | "reads" | "id">[];
+  /** To whom the peer is to forward this node's publications. */
+  readonly recipientsAt?: (peer: string) => Recipients;
   readonly later: (run: () => void, afterMs: number) => { cancel(): void };
   /** Publications from other nodes. The bytes are views into the message, valid only during the call. */
   readonly onPublished: (publications: readonly Publication[]) => void;
@@ -39,7 +43,7 @@ const COUNT_TIMEOUT_MS = 2_000;
 const SENDERS_MAX = 256;
 
 interface PeerQueue {
-  readonly waiting: Publication[];
+  readonly waiting: { readonly publication: Publication; readonly isOwn: boolean }[];
   bytes: number;
   inFlight: { readonly exchange: number; readonly timer: { cancel(): void } } | undefined;
   isDropping: boolean;
@@ -60,14 +64,20 @@ export class Broadcast {
 
   /** The caller must not modify the bytes afterwards. */
   publish(publication: Publication): void {
+    this.#enqueue(publication, undefined);
+  }
+
+  /** `recipients`: undefined for a publication of this node. */
+  #enqueue(publication: Publication, recipients: Recipients | undefined): void {
     const peers = this.#peers();
     for (const address of this.#queues.keys()) if (!peers.some((peer) => peer.address === address)) this.#drop(address);
     const bytes = sizeOf(publication);
-    for (const { address } of peers) {
+    for (const { address, id } of peers) {
+      if (recipients !== undefined && !isRecipient(recipients, id)) continue;
       const queue = this.#queueFor(address);
       const fits = queue.waiting.length === 0 || (queue.bytes + bytes <= WAITING_BYTES_MAX && queue.waiting.length < WAITING_MAX);
       if (fits) {
-        queue.waiting.push(publication);
+        queue.waiting.push({ publication, isOwn: recipients === undefined });
         queue.bytes += bytes;
       } else if (!queue.isDropping) this.#deps.onLost(address);
       queue.isDropping = !fits;
@@ -87,7 +97,7 @@ export class Broadcast {
       const subscribers = message.extras?.channels?.map(this.#deps.subscribersOf);
       if (subscribers !== undefined) return { kind: "publish-ack", exchange: message.exchange, extras: { subscribers } };
       // The HTTP transport retries when a connection closes, so a message can arrive twice.
-      if (this.#lastFrom.get(from) !== message.exchange) this.#deps.onPublished(message.publications);
+      if (this.#lastFrom.get(from) !== message.exchange) this.#deliver(message);
       this.#lastFrom.delete(from);
       this.#lastFrom.set(from, message.exchange);
       if (this.#lastFrom.size > SENDERS_MAX) this.#lastFrom.delete(this.#lastFrom.keys().next().value!);
@@ -100,6 +110,13 @@ export class Broadcast {
 
   #peers(): ReturnType<BroadcastDeps["members"]> {
     return this.#deps.members().filter(({ isUp, reads }) => isUp && reads >= MESSAGES.publish.number);
+  }
+
+  #deliver({ publications, extras }: Publish): void {
+    this.#deps.onPublished(publications);
+    if (extras?.relayTo === undefined) return;
+    for (const { channel, message } of publications)
+      this.#enqueue({ channel: Uint8Array.from(channel), message: Uint8Array.from(message) }, extras.relayTo);
   }
 
   #nextExchange(): number {
@@ -142,14 +159,16 @@ export class Broadcast {
     if (queue.inFlight !== undefined || queue.waiting.length === 0 || peer === undefined) return;
     let count = 0;
     let bytes = 0;
-    while (count < queue.waiting.length && count < PUBLICATIONS_MAX && (count === 0 || bytes < MESSAGE_BYTES_MAX)) {
-      bytes += sizeOf(queue.waiting[count++]!);
+    const { isOwn } = queue.waiting[0]!;
+    while (queue.waiting[count]?.isOwn === isOwn && count < PUBLICATIONS_MAX && (count === 0 || bytes < MESSAGE_BYTES_MAX)) {
+      bytes += sizeOf(queue.waiting[count++]!.publication);
     }
-    const publications = queue.waiting.splice(0, count);
+    const publications = queue.waiting.splice(0, count).map(({ publication }) => publication);
+    const relayTo = isOwn ? (this.#deps.recipientsAt?.(address) ?? NOBODY) : NOBODY;
     queue.bytes -= bytes;
     const exchange = this.#nextExchange();
     queue.inFlight = { exchange, timer: this.#deps.later(() => this.#advance(address, queue), LOST_AFTER_MS) };
-    this.#deps.transport.send(peer.route, { kind: "publish", exchange, publications });
+    this.#deps.transport.send(peer.route, { kind: "publish", exchange, publications, ...(relayTo !== NOBODY && { extras: { relayTo } }) });
   }
 }
 

@@ -15,17 +15,23 @@
  * On both sides this class sits between the node and its transport, and is transparent to them. Messages can be lost, as with any
  * transport. A peer that can connect directly is never polled.
  */
-import { rowOf, type Message, type Ping } from "../../core/wire/message.ts";
+import type { Message, Ping } from "../../core/wire/message.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { MemberView } from "../../core/interface/status.ts";
+import { entriesBytes } from "../../core/wire/frame.ts";
+import { arrivalMsMax, HOLD_MS_MAX } from "../../core/wire/slow-links.ts";
 import { WAIT_MS, type Transport } from "../../core/wire/transport.ts";
 import type { Replica } from "../replica/replica.ts";
+import { Poller, type Answer } from "./poller.ts";
 
 /** The part of the node that this file uses. */
 export interface PollingNode {
   receive(from: string, message: Message, reply?: (message: Message | undefined) => void): void;
   unreachable(to: string, why: string): void;
+  moving?(to: string, exchange: number, received: boolean): void;
 }
+
+type OnPolled = (received: Message | undefined | "failed") => void;
 
 export interface ReversePollingDeps {
   /** The address of this node, as in its pings. */
@@ -34,9 +40,12 @@ export interface ReversePollingDeps {
   readonly transport: Transport;
   /**
    * Sends a message as a poll. With `waits`, the response may take `WAIT_MS` and carries the peer's next message, or undefined if it has
-   * none. The result is "failed" if the peer was not reached.
+   * none. The result is "failed" if the peer was not reached. `onMoving` is called while a large response arrives.
    */
-  readonly poll: (to: string, message: Message, waits: boolean, onResponse: (received: Message | undefined | "failed") => void) => void;
+  readonly poll: (to: string, message: Message, waits: boolean, onResponse: OnPolled, onMoving?: () => void) => void;
+  /** The node's settings, which slow and metered links raise. */
+  readonly pingEveryMs?: number | undefined;
+  readonly timeoutMs?: number | undefined;
   /** True keeps this node from polling. `sideOf` still reports the peers that it cannot reach. */
   readonly neverPolls?: boolean;
   readonly node: PollingNode;
@@ -64,7 +73,18 @@ const PEERS_MAX = 256;
 /** Open polls per peer: one, plus another when the first got an empty response. */
 const OPEN_MAX = 2;
 
+/** A poll is held a little longer than the ping interval, so that the peer's next ping answers it. */
+const HOLD_MARGIN_MS = 3_000;
+
+/** After a held poll has failed, polls are held for half as long. A proxy or a router may be the cause, but so may an outage. */
+const SHORTER_FOR_MS = 3_600_000;
+
+/** A smaller message arrives within the usual timeouts. */
+const LARGE_BYTES = 16 * 1024;
+
 interface PolledPeer {
+  /** Limits the time for which polls are held. */
+  shorter?: { readonly holdMs: number; readonly untilMs: number };
   /** The number of open polls at this peer. */
   open: number;
   /** When the last poll was answered. */
@@ -141,12 +161,12 @@ export class ReversePolling implements Transport {
       node.receive(from, ping, answer);
       return () => undefined;
     }
-    if (poller === undefined) setBounded(this.#pollers, from, (poller = new Poller()));
+    if (poller === undefined) setBounded(this.#pollers, from, (poller = this.#newPoller(from)));
     poller.onPoll(ping, answer, this.#nowMs);
     // This makes the node ping the peer in return.
     if (!isUp) node.receive(from, ping);
     const endPoll = (): void => poller.endPoll(answer, this.#nowMs);
-    later(WAIT_MS, endPoll);
+    later(given.extras?.holdMs ?? WAIT_MS, endPoll);
     return endPoll;
   }
 
@@ -159,6 +179,10 @@ export class ReversePolling implements Transport {
       return true;
     }
     return false;
+  }
+
+  onReplyMoving(exchange: number): void {
+    for (const [address, poller] of this.#pollers) if (poller.awaits(exchange)) this.#deps.node.moving?.(address, exchange, true);
   }
 
   /** Which side opens the connection, if only one can. */
@@ -193,6 +217,21 @@ export class ReversePolling implements Transport {
     return isFree ? address : own;
   }
 
+  /** Nothing shows how far a response has got, so a large one counts as moving for as long as the slowest link would take. */
+  #newPoller(address: string): Poller {
+    const { node, later, timeoutMs = 0 } = this.#deps;
+    const report = (exchange: number, untilMs: number): void => {
+      if (this.#nowMs >= untilMs || this.#pollerAt(address) !== poller || !poller.awaits(exchange)) return;
+      node.moving?.(address, exchange, false);
+      later(RETRY_MS, () => report(exchange, untilMs));
+    };
+    const poller = new Poller(timeoutMs, (message) => {
+      const bytes = "entries" in message ? entriesBytes(message.entries) : 0;
+      if (bytes >= LARGE_BYTES) later(RETRY_MS, () => report(message.exchange, arrivalMsMax(this.#nowMs, bytes)));
+    });
+    return poller;
+  }
+
   get #nowMs(): number {
     return this.#deps.clock.now().monotonicMs;
   }
@@ -224,9 +263,22 @@ export class ReversePolling implements Transport {
     setBounded(this.#polled, peer, polled);
     polled.open++;
     const sentMs = this.#nowMs;
-    this.#deps.poll(peer, ping, true, (received) => {
-      polled.open--;
+    const holdMs = this.#holdMs(polled);
+    const message = holdMs === WAIT_MS ? ping : { ...ping, extras: { ...ping.extras, holdMs } };
+    // The peer needs an open poll for its pings while a large message arrives.
+    let isReplaced = false;
+    const onMoving = (): void => {
+      if (isReplaced) return;
+      isReplaced = true;
+      if (--polled.open === 0 && this.#polled.get(peer) === polled) this.#poll(peer);
+    };
+    const onPolled: OnPolled = (received) => {
+      if (!isReplaced) polled.open--;
       if (this.#polled.get(peer) !== polled) return;
+      if (received === "failed" && holdMs > WAIT_MS && !isReplaced && this.#nowMs - sentMs > WAIT_MS) {
+        polled.shorter = { holdMs: Math.round(holdMs / 2), untilMs: this.#nowMs + SHORTER_FOR_MS };
+        polled.answeredMs = this.#nowMs;
+      }
       // An immediate empty response comes from a node that is stopping, or from a proxy.
       if (received === "failed" || (received === undefined && this.#nowMs - sentMs < RETRY_MS)) return this.#retryPoll(peer, polled);
       polled.answeredMs = this.#nowMs;
@@ -237,7 +289,14 @@ export class ReversePolling implements Transport {
       }
       if (polled.open === 0) this.#poll(peer);
       if (received !== undefined) this.#handlePolled(peer, received);
-    });
+    };
+    this.#deps.poll(peer, message, true, onPolled, onMoving);
+  }
+
+  #holdMs({ shorter }: PolledPeer): number {
+    const { pingEveryMs = 0 } = this.#deps;
+    const wantedMs = pingEveryMs < 2 * WAIT_MS ? WAIT_MS : Math.min(HOLD_MS_MAX, Math.round(pingEveryMs) + HOLD_MARGIN_MS);
+    return shorter !== undefined && this.#nowMs < shorter.untilMs ? Math.max(WAIT_MS, shorter.holdMs) : wantedMs;
   }
 
   #retryPoll(peer: string, polled: PolledPeer): void {
@@ -269,115 +328,4 @@ function isLocalAlias(address: string): boolean {
 function setBounded<T>(map: Map<string, T>, name: string, value: T): void {
   map.set(name, value);
   if (map.size > PEERS_MAX) map.delete(map.keys().next().value!);
-}
-
-/** Called once, with the message for the poller, or with undefined if there is none. */
-export type Answer = (message: Message | undefined) => void;
-
-/** Queue limit per poller, the same as for a directly connected peer. */
-const MESSAGES_MAX = 64;
-
-/** Queued messages older than this are dropped, because their sender has timed out. */
-const QUEUED_MS_MAX = 5_000;
-
-/** A poller counts as gone after this time without a poll. Normally its next poll arrives at once. */
-const AWAY_MS = 4_000;
-
-/** The minimum interval between pings to a poller that does not reply. */
-const PING_AGAIN_MS = 1_000;
-
-interface QueuedMessage {
-  readonly message: Message;
-  readonly atMs: number;
-}
-
-/**
- * A peer that polls this node: its open polls, and the messages queued while no poll was open.
- *
- * Old messages are dropped, and at most one ping and one push are kept, so an absent poller costs little memory.
- */
-class Poller {
-  /** The random number that identifies the peer's current process. */
-  instance = "";
-  /** The peer's persistent id; "" if it has not sent one. */
-  id = "";
-  #lastPollMs = -Infinity;
-  #waiting: Answer[] = [];
-  #queue: QueuedMessage[] = [];
-  /** Exchange numbers of the messages that have no reply yet, oldest first. */
-  readonly #unanswered = new Set<number>();
-  #lastPing = 0;
-  /** When the last unanswered ping was sent. */
-  #pingedMs = -Infinity;
-
-  isPolling(nowMs: number): boolean {
-    return this.#waiting.length > 0 || nowMs - this.#lastPollMs < AWAY_MS;
-  }
-
-  onPoll({ instance, extras }: Ping, answer: Answer, nowMs: number): void {
-    this.instance = instance;
-    this.id = extras?.id ?? "";
-    this.#lastPollMs = nowMs;
-    const [next, ...others] = this.queued(nowMs);
-    if (next === undefined) {
-      this.#waiting.push(answer);
-      return;
-    }
-    this.#queue = others.map((message) => ({ message, atMs: nowMs }));
-    answer(next);
-  }
-
-  /** Sends a message through an open poll, or queues it for the next one. */
-  send(message: Message, nowMs: number): void {
-    if (message.kind === "ping") {
-      this.#lastPing = message.exchange;
-      if (nowMs - this.#pingedMs < PING_AGAIN_MS) return;
-      this.#pingedMs = nowMs;
-    }
-    this.#unanswered.add(message.exchange);
-    if (this.#unanswered.size > MESSAGES_MAX) this.#unanswered.delete(this.#unanswered.values().next().value!);
-    // The newest poll has the connection that is most likely to work.
-    const answer = this.#waiting.pop();
-    if (answer !== undefined) {
-      this.#lastPollMs = nowMs;
-      return answer(message);
-    }
-    // Some messages replace earlier ones of their kind.
-    const keepsOnlyLatest = rowOf(message.kind).onlyLatest === true;
-    const others = keepsOnlyLatest ? this.#queue.filter(({ message: { kind } }) => kind !== message.kind) : this.#queue;
-    this.#queue = [...others, { message, atMs: nowMs }].slice(-MESSAGES_MAX);
-  }
-
-  hasLastPing({ exchange }: Ping): boolean {
-    return this.#lastPing === exchange;
-  }
-
-  /**
-   * Returns the reply to pass to the node, or undefined if it matches no request. The node accepts only the pong for its last ping. Polling
-   * is slow, so any pong is relabelled as that one.
-   */
-  matchReply(reply: Message): Message | undefined {
-    if (!this.#unanswered.delete(reply.exchange)) return undefined;
-    if (reply.kind !== "pong") return reply;
-    this.#pingedMs = -Infinity;
-    return { ...reply, exchange: this.#lastPing };
-  }
-
-  /** The queued messages that have not timed out. */
-  queued(nowMs: number): Message[] {
-    return this.#queue.filter(({ atMs }) => nowMs - atMs < QUEUED_MS_MAX).map(({ message }) => message);
-  }
-
-  /** Ends a poll that has timed out or lost its connection. */
-  endPoll(answer: Answer, nowMs: number): void {
-    const at = this.#waiting.indexOf(answer);
-    if (at < 0) return;
-    this.#waiting.splice(at, 1);
-    this.#lastPollMs = nowMs;
-    answer(undefined);
-  }
-
-  endAllPolls(): void {
-    for (const answer of this.#waiting.splice(0)) answer(undefined);
-  }
 }

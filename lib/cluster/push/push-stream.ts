@@ -17,6 +17,8 @@ export const CHANGES_AT_ONCE = 512;
 export const PAUSE_MS_MIN = 10;
 const PAUSE_MS_PER_KEY = 1;
 
+const SLOW_MS = 1_000;
+
 /** When a change was made. The pusher reads the clock only at the end of a batch. */
 export type ChangeTime = "never" | number | "in-open-batch";
 
@@ -78,6 +80,12 @@ export class PushStream {
 
   get isUrgent(): boolean {
     return this.#peersWanted > 0;
+  }
+
+  /** The push in flight is slow but moves, and no gap needs a repair. */
+  isSlow(monotonicMs: number): boolean {
+    if (this.#inFlight === undefined || this.gap !== undefined) return false;
+    return this.#inFlight.lastProgressMs > this.#sentMs && Math.max(monotonicMs - this.#sentMs, this.#roundTripMs ?? 0) > SLOW_MS;
   }
 
   /** The position up to which the peer holds all changes made from `sinceMs` on, or ever; -1 if the gap may hold one of them. */

@@ -22,6 +22,8 @@ import { PUSH_ENTRIES_MAX, PushLog, type Batch, type LoggedChange } from "./push
 /** The part of the member list that the pusher needs. */
 export interface PushPeers {
   members(): readonly PushPeer[];
+  /** Some members are reached only through a relay. */
+  hasRelayed?(): boolean;
 }
 
 export interface PushPeer {
@@ -66,6 +68,12 @@ interface WaitingWrite {
   readonly to: number;
   readonly deadlineMs: number;
 }
+
+/** Each adds about ten bytes to every push, which a hub of many spokes pays for many times. */
+const RECENT_MAX = 18;
+
+/** Ends the error of a request that needs more nodes than this one can ask. */
+export const RELAYED_DO_NOT_COUNT = "; members that this node reaches only through another do not count";
 
 export class Pusher {
   readonly #store: Store;
@@ -144,15 +152,20 @@ export class Pusher {
     return this.#streams.get(peer)?.sent ?? -1;
   }
 
+  /** Whether the peer lacks only what a slow push will bring. */
+  isSlowTo(peer: string, { monotonicMs }: Now): boolean {
+    return this.#streams.get(peer)?.isSlow(monotonicMs) === true;
+  }
+
   /** Logs a local change for the peers that hold the key. Appends any events to `outputs`. */
   add(key: EntryKey, gone: readonly Dot[], outputs: Output[], writeStart?: number): void {
     this.#append({ key, gone, writeStart }, outputs);
     this.#lastChange = "in-open-batch";
   }
 
-  /** Forwards a change received from one peer to the others. */
-  forward(from: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
-    this.#append({ key, gone, isFor: (peer) => peer !== from }, outputs);
+  /** Forwards a change that a peer has pushed. */
+  forward(key: EntryKey, gone: readonly Dot[], isFor: (peer: string) => boolean, outputs: Output[]): void {
+    this.#append({ key, gone, isFor }, outputs);
   }
 
   /** Read repair: pushes the key to one peer. */
@@ -214,7 +227,7 @@ export class Pusher {
     for (const { key, entry } of this.#store.touches.unsent.splice(0)) this.add(key, entry.gone, outputs);
     this.stampChanges(now);
     const members = this.#peers.members();
-    this.#recentMax = members.length + 2;
+    this.#recentMax = Math.min(members.length + 2, RECENT_MAX);
     for (const peer of this.#streams.keys()) if (!members.some(({ address, isUp }) => isUp && address === peer)) this.onPeerDown(peer);
     if (this.#options.rights?.()?.mayPush === false) this.#streams.clear();
     const built = new Map<string, Batch>();
@@ -364,7 +377,7 @@ export class Pusher {
       this.#waiting.delete(ticket);
       const copies = 1 + write.holders.size;
       const message = `${copies} of ${write.needed} nodes hold the write durably; it stays, and reaches the others when they are back`;
-      const error = new ConcordError("too-few-copies", message);
+      const error = new ConcordError("too-few-copies", message + (this.#peers.hasRelayed?.() === true ? RELAYED_DO_NOT_COUNT : ""));
       outputs.push({ type: "answer-client", ticket, result: { ok: false, error, copies, dots: write.dots } });
     }
     return outputs;

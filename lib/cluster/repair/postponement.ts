@@ -32,6 +32,8 @@ export class Postponement {
   readonly #seen = new Map<string, { readonly context: Context; readonly atMs: number }>();
   /** Each writer's highest counter at the last ping. Those that have changed most recently come last. */
   readonly #highest = new Map<Incarnation, number>();
+  /** When a slow push to or from each peer was first and last reported, since the peer was verified. */
+  readonly #slow = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
   #pushedMs = -Infinity;
 
   constructor(store: Store, options: PostponementOptions, areAllUp: () => boolean) {
@@ -55,6 +57,7 @@ export class Postponement {
 
   explains(peer: string, now: Now): boolean {
     const { context } = this.#store;
+    if (this.#isSlow(peer, now)) return true;
     if (!this.#isBusy(now) || now.monotonicMs - (this.#verifiedMs.get(peer) ?? -Infinity) >= POSTPONED_MS_MAX) return false;
     const seen = this.#seen.get(peer);
     if (seen === undefined) return context.exceptionCount === 0 && this.#areAllUp();
@@ -65,6 +68,12 @@ export class Postponement {
   /** A push has been received or acknowledged. */
   onPush({ monotonicMs }: Now): void {
     this.#pushedMs = monotonicMs;
+  }
+
+  /** Returns true if that postpones repairs. */
+  onSlowPush(peer: string, now: Now): boolean {
+    this.#slow.set(peer, { firstMs: this.#slow.get(peer)?.firstMs ?? now.monotonicMs, lastMs: now.monotonicMs });
+    return this.#isSlow(peer, now);
   }
 
   /** Call this after `explains` has judged the same ping. */
@@ -78,12 +87,18 @@ export class Postponement {
   onVerified(peer: string, { monotonicMs }: Now): void {
     this.#verifiedMs.set(peer, monotonicMs);
     this.#seen.delete(peer);
+    this.#slow.delete(peer);
   }
 
   /** A repair has failed, or a peer is down and its last pushes may have reached only some nodes. */
   reset(): void {
     this.#verifiedMs.clear();
     this.#seen.clear();
+  }
+
+  #isSlow(peer: string, { monotonicMs }: Now): boolean {
+    const { firstMs = -Infinity, lastMs = -Infinity } = this.#slow.get(peer) ?? {};
+    return monotonicMs - lastMs < this.#options.pingEveryMs && monotonicMs - firstMs < POSTPONED_MS_MAX;
   }
 
   #isBusy({ monotonicMs }: Now): boolean {

@@ -51,6 +51,10 @@ const POSTPONED_MS = 5_000;
 /** A repair that lasts this long reports its progress, and then again at this interval. */
 const REPORT_EVERY_MS = 5_000;
 
+/** A repair whose last page took this long lets another peer go first, once it has run for a turn. */
+const SLOW_PAGE_MS = 2_000;
+const TURN_MS = 15_000;
+
 /** Upper limit of the exponential backoff. */
 const BACKOFF_MAX_MS = 60_000;
 
@@ -83,6 +87,7 @@ interface Session {
   readonly peer: string;
   readonly pull: Pull;
   readonly startedMs: number;
+  readonly isManual: boolean;
   /** How many values the peer held at the start. */
   readonly peerCount: number;
   reportedMs: number;
@@ -97,6 +102,9 @@ interface Session {
   lastProgressMs: number;
   attempts: number;
   mayStream: boolean;
+  requestedMs: number;
+  /** The last page was slow, and no further ones are on their way. */
+  mayYield: boolean;
 }
 
 export class Puller {
@@ -229,6 +237,10 @@ export class Puller {
   onEqual(peer: string): void {
     for (const known of [this.#postponed, this.#failures, this.#behind]) known.delete(peer);
     this.stalls.forget(peer);
+    this.unschedule(peer);
+  }
+
+  unschedule(peer: string): void {
     if (this.#scheduled.get(peer)?.isManual !== true) this.#scheduled.delete(peer);
   }
 
@@ -313,6 +325,7 @@ export class Puller {
     if (session?.exchange !== answer.exchange || !session.isAwaited) return NOTHING;
     session.isAwaited = false;
     session.attempts = 0;
+    session.mayYield = answer.part === undefined && answer.entries.length > 0 && now.monotonicMs - session.requestedMs > SLOW_PAGE_MS;
     this.#pageSize.onPage();
     if (answer.entries.length > 0) this.stalls.onProgress(session.peer, now);
     return this.#run(session, (merged) => session.pull.onAnswer(answer, now.wallMs, merged), now);
@@ -380,6 +393,7 @@ export class Puller {
         peer,
         pull,
         startedMs: now.monotonicMs,
+        isManual,
         peerCount: summary?.count ?? this.#options.countOf?.(peer) ?? 0,
         reportedMs: now.monotonicMs,
         mark,
@@ -389,6 +403,8 @@ export class Puller {
         lastProgressMs: 0,
         attempts: 0,
         mayStream: true,
+        requestedMs: 0,
+        mayYield: false,
       };
       return [{ type: "event", event: { kind: "repair-started", peer } }, ...this.#proceed(this.#session, now)];
     }
@@ -402,7 +418,10 @@ export class Puller {
 
   #proceed(session: Session, now: Now): Output[] {
     const outputs: Output[] = [];
-    if (!session.isAwaited && session.pull.needsRequest) outputs.push(this.#sendRequest(session, now));
+    const needsRequest = !session.isAwaited && session.pull.needsRequest;
+    const yields = needsRequest && this.#isTurnOver(session, now);
+    if (yields && !session.pull.isBusy) return this.#yieldTurn(session, now);
+    if (needsRequest && !yields) outputs.push(this.#sendRequest(session, now));
     if (session.pull.isBusy && !this.#isContinuePending) {
       this.#isContinuePending = true;
       outputs.push({ type: "continue" });
@@ -410,10 +429,23 @@ export class Puller {
     return outputs;
   }
 
+  /** Otherwise one spoke on a slow link would keep its hub from all others. An operator waits for the end of a manual repair. */
+  #isTurnOver({ mayYield, startedMs, isManual, pull }: Session, { monotonicMs }: Now): boolean {
+    if (!mayYield || isManual || pull.counts.kind === "sketch" || monotonicMs - startedMs < TURN_MS) return false;
+    return [...this.#scheduled.values()].some(({ notBeforeMs }) => notBeforeMs <= monotonicMs);
+  }
+
+  #yieldTurn({ peer }: Session, now: Now): Output[] {
+    const outputs = this.#end("interrupted", now, "it waits while another peer has its turn");
+    this.#failures.delete(peer);
+    this.schedule(peer, true, now);
+    return outputs;
+  }
+
   #sendRequest(session: Session, now: Now): Output {
     session.exchange = this.#nextExchange();
     session.isAwaited = true;
-    session.lastProgressMs = now.monotonicMs;
+    session.lastProgressMs = session.requestedMs = now.monotonicMs;
     session.attempts++;
     const message = this.#pageSize.of(session.pull.request(session.exchange), session.mayStream);
     return { type: "send", to: session.peer, message };

@@ -7,6 +7,7 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { RemovalLimits } from "../../core/store/guards.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { CopyMessage, Push } from "../../core/wire/message.ts";
+import { isRecipient, NOBODY, type Recipients } from "../../core/wire/relay.ts";
 import { CollectionSweep } from "../expiry/collection-sweep.ts";
 import { Horizons } from "../expiry/horizons.ts";
 import { RemovalProof } from "../expiry/removal-proof.ts";
@@ -48,8 +49,8 @@ export interface CopyDeps {
 export interface CopyPeers extends PushPeers, ReadPeers {
   /** The peers from which lost writes can be fetched again. */
   sources(): readonly ClusterMember[];
-  /** Writes reach only some peers directly, so each receiver forwards what was new to it. */
-  readonly isSparse: boolean;
+  /** To whom this node forwards what was new to it in a push. By default to nobody. */
+  recipientsOf?(push: Push): Recipients;
   /** False for a node that is known to have no copy. */
   mayHold(id: string): boolean;
 }
@@ -191,6 +192,11 @@ export class Copy {
     this.postponement.onPing(member.address, seen, now);
   }
 
+  /** A repair would overtake the push, and send its entries a second time. */
+  onSlowPush(peer: string, now: Now): void {
+    if (this.postponement.onSlowPush(peer, now)) this.puller.unschedule(peer);
+  }
+
   /** Cancels all work that waits for the peer. */
   onPeerDown(peer: string, now: Now): Output[] {
     const outputs = [...this.puller.onPeerDown(peer, now), ...this.comparer.onPeerDown(peer, now)];
@@ -264,7 +270,7 @@ export class Copy {
     if (this.isFrozen) return [{ type: "reply", message: { kind: "push-ack", exchange, accepted: false } }];
     const deps = { store: this.store, ownDots: this.#ownDots, reports: this.#reports, hides: this.#hides };
     const { outputs, accepted } = receivePush(deps, from, push, now.wallMs);
-    if (this.peers.isSparse) this.#forward(from, push, outputs);
+    this.#forward(from, push, outputs);
     const gap = push.extras?.gap;
     const isRepaired = gap !== undefined && this.#reachesSender(from, push) && this.puller.onGap(from, gap, now);
     if (gap !== undefined) outputs.push(...this.puller.onTick(now));
@@ -280,8 +286,11 @@ export class Copy {
     return member?.isUp === true && (extras?.instance ?? member.instance) === member.instance;
   }
 
-  #forward(from: string, { entries }: Push, outputs: Output[]): void {
+  #forward(from: string, push: Push, outputs: Output[]): void {
+    const recipients = this.peers.recipientsOf?.(push) ?? NOBODY;
+    if (recipients.are === "only" && recipients.ids.length === 0) return;
+    const isFor = (peer: string) => peer !== from && isRecipient(recipients, this.#membership.find(peer)?.id ?? "");
     const news = new Set(outputs.flatMap((output) => (output.type === "changed" ? output.changes.map(({ key }) => key) : [])));
-    for (const { key, gone } of entries) if (news.has(key)) this.pusher.forward(from, key, gone, outputs);
+    for (const { key, gone } of push.entries) if (news.has(key)) this.pusher.forward(key, gone, isFor, outputs);
   }
 }

@@ -5,6 +5,7 @@ import type { Now, StorageReader } from "../../core/ports.ts";
 import type { Steps } from "../../core/steps.ts";
 import type { Store } from "../../core/store/store.ts";
 import { sameSummary, type Ping, type Summary } from "../../core/wire/message.ts";
+import { EVERYBODY, NOBODY } from "../../core/wire/relay.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import { Copy, type CopyPeers } from "./copy.ts";
 import type { Input } from "./input.ts";
@@ -12,7 +13,7 @@ import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
 import { rejectClient } from "./operations.ts";
 import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
 import { write, type WriteInput } from "./write.ts";
-import { duplicatesExtra, withPingExtras } from "./ping-extras.ts";
+import { duplicatesExtra, withPingExtras, type PingOutput } from "./ping-extras.ts";
 
 export function fullCopyOf(store: Store): PlacementPlan {
   return {
@@ -141,6 +142,7 @@ export class FullCopy implements Placement {
 
   onPing(ping: Ping, member: ClusterMember, now: Now): Output[] {
     const why = ping.extras?.ring === undefined ? undefined : "it runs with --copies and this node does not";
+    if (ping.extras?.isPushing === true || this.copy.pusher.isSlowTo(member.address, now)) this.copy.onSlowPush(member.address, now);
     if (why === undefined) this.copy.onCompared(member, sameSummary(ping.summary, this.summary()), now, ping.extras?.seen);
     return [...this.#node.members.noteLayout(member, ping, why), ...this.#leave.onPing(ping, member, now)];
   }
@@ -153,12 +155,20 @@ export class FullCopy implements Placement {
     return outputs;
   }
 
-  withExtras(outputs: Output[], now: Now): Output[] {
-    const extrasOf = () => {
+  withExtras(outputs: Output[], now: Now, input: Input): Output[] {
+    const extrasOf = (output: PingOutput) => {
       const seen = this.copy.postponement.contextToSend(now);
-      return { ...(seen && { seen }), ...duplicatesExtra([[0, this.data]]) };
+      const peer = this.#receiverOf(output, input);
+      const isPushing = peer !== undefined && this.copy.pusher.isSlowTo(peer.address, now);
+      return { ...(seen && { seen }), ...(isPushing && { isPushing }), ...duplicatesExtra([[0, this.data]]) };
     };
     return this.#leave.withHandoff(withPingExtras(outputs, extrasOf));
+  }
+
+  #receiverOf(output: PingOutput, input: Input): ClusterMember | undefined {
+    const { membership } = this.#node;
+    if (output.type === "send") return membership.find(output.to);
+    return input.type === "message" ? membership.findNode({ id: input.message.extras?.id ?? "", instance: "" }) : undefined;
   }
 
   endBatch(now: Now): Output[] {
@@ -193,17 +203,20 @@ export class FullCopy implements Placement {
 }
 
 function allMembers({ membership, members }: PlacementDeps): CopyPeers {
-  const nodeCount = () => 1 + membership.members().length;
+  const nodeCount = () => 1 + membership.members().length + members.relays.remote.length;
   return {
-    members: () => members.members(),
+    members: () => members.neighbours.members(),
     sources: () => membership.members(),
     // A peer without a summary only supports the base protocol.
     readable: () => membership.members().filter(({ isUp, summary }) => isUp && summary !== undefined),
     nodeCount,
     mayHold: () => true,
     describeNodes: () => `this node knows of ${nodeCount()}`,
-    get isSparse() {
-      return members.isSparse;
+    hasRelayed: () => members.relays.isSpoke,
+    recipientsOf({ extras }) {
+      const { isSparse, isLarge } = members.neighbours;
+      // A sparse node reaches some members only through its neighbours.
+      return isSparse ? EVERYBODY : (extras?.relayTo ?? (isLarge ? EVERYBODY : NOBODY));
     },
   };
 }

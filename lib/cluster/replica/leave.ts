@@ -61,7 +61,7 @@ export class Leave {
   onTick(now: Now): Output[] {
     if (!this.#isWaiting) return [];
     const obstacle = this.#obstacle(now);
-    return obstacle === undefined ? this.#deps.peers.pingIdle(this.#deps.members.members(), now) : this.#stay(obstacle);
+    return obstacle === undefined ? this.#deps.peers.pingIdle(this.#deps.members.neighbours.members(), now) : this.#stay(obstacle);
   }
 
   onPing({ extras }: Ping, member: ClusterMember, now: Now): Output[] {

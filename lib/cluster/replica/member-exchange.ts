@@ -16,11 +16,12 @@ import { Contacts } from "../membership/contacts.ts";
 import { LivenessGossip } from "../membership/liveness-gossip.ts";
 import { addressOf, isBorrowed, type ClusterMember } from "../membership/member.ts";
 import type { Membership, NodeIds } from "../membership/membership.ts";
-import { neighboursOf, type Neighbours } from "../membership/neighbours.ts";
+import { Neighbourhood, neighboursOf } from "../membership/neighbours.ts";
 import type { GossipView, PingerOptions, Self, DiscoveredNode } from "../membership/pinger.ts";
 import { MemberList } from "../membership/member-list.ts";
 import { RefusedNodes, type RefusedNode } from "../membership/refusals.ts";
-import { changesIn, restoreMembers, restoreSupport, rowToSave } from "../membership/restore.ts";
+import { Relays } from "../membership/relays.ts";
+import { adoptAbilities, changesIn, restoreMembers, restoreSupport, rowToSave } from "../membership/restore.ts";
 import { hasReplaced } from "../membership/wrong-node.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
 
@@ -83,9 +84,10 @@ const ALONE_MS = { join: 3_000, peers: 30_000 };
 
 export class MemberExchange implements GossipView {
   readonly contacts: Contacts;
+  readonly relays: Relays;
+  readonly neighbours: Neighbourhood;
   readonly #deps: Deps;
   readonly #expectsOthers: boolean;
-  readonly #gossipPeers: number | undefined;
   readonly #identity: ClusterIdentity;
   readonly #memberList: MemberList;
   readonly #configured: ConfiguredAddresses;
@@ -93,8 +95,6 @@ export class MemberExchange implements GossipView {
   readonly #reports = new Map<string, PeerReport>();
   readonly #liveness = new LivenessGossip();
   readonly #silentMsMax: number;
-  /** Cached for the member list with this hash. */
-  #neighbours: { readonly hash: string; readonly are: Neighbours | undefined } | undefined;
   readonly #refusals: RefusedNodes;
   readonly #otherLayouts = new WeakMap<ClusterMember, string | undefined>();
   readonly #joins: boolean;
@@ -119,7 +119,6 @@ export class MemberExchange implements GossipView {
     this.#silentMsMax = pings.timeoutMs + GOSSIP_HOPS_MAX * pings.pingEveryMs;
     this.#deps = deps;
     this.#expectsOthers = expectsOthers;
-    this.#gossipPeers = gossipPeers;
     this.#joins = joins;
     this.#claim = remembered?.term === undefined ? undefined : { term: remembered.term, primary: remembered.primary };
     this.#aloneAtMs = now.monotonicMs + ALONE_MS[joins ? "join" : "peers"];
@@ -138,6 +137,9 @@ export class MemberExchange implements GossipView {
     restoreMembers(deps.membership, this.#memberList.saved, this.#configured, now);
     if (remembered !== undefined) restoreSupport(deps.membership, remembered);
     this.contacts = new Contacts(deps.membership, this.#memberList, pings.isDiscovering ?? (() => false), now);
+    this.relays = new Relays(deps.membership, this.#memberList, pings.pingEveryMs);
+    const ringOf = (ids: readonly string[]) => (deps.peering.pingsEverybody ? undefined : neighboursOf(deps.self.id, ids, gossipPeers));
+    this.neighbours = new Neighbourhood(deps.membership, this.#memberList, this.relays, ringOf);
   }
 
   get cluster(): { readonly name: string; readonly ids: readonly string[] } {
@@ -180,6 +182,11 @@ export class MemberExchange implements GossipView {
     if (why === undefined) return [];
     member.summary = undefined;
     return [eventOf({ kind: "peer-other-layout", peer: member.address, why })];
+  }
+
+  /** With a ring or a primary, all members must reach each other. */
+  get hasRelays(): boolean {
+    return !this.#deps.peering.pingsEverybody;
   }
 
   /** Equal on nodes that know the same members. */
@@ -261,13 +268,18 @@ export class MemberExchange implements GossipView {
     this.#pruneNonMembers();
     // The other nodes would never learn a cluster id generated after leaving, and would reject this node when it returns.
     if (!this.hasLeft) this.#formCluster();
-    return [...this.#removeGone(now), ...this.#removeFormerSelves(), ...this.#announceIfChanged(), ...this.#reportAlone(now)];
+    adoptAbilities(this.#deps.membership, this.#memberList.saved);
+    const removed = [...this.#removeGone(now), ...this.#removeFormerSelves(), ...this.relays.onTick(now)];
+    this.neighbours.update();
+    return [...removed, ...this.#announceIfChanged(), ...this.#reportAlone(now)];
   }
 
-  /** Whether this node pings the member directly. A peer that is not on the member list yet is always pinged, to identify it. */
   isPinged(id: string): boolean {
-    const neighbours = this.#currentNeighbours;
-    return neighbours === undefined || neighbours.pinged.has(id) || !this.#isCurrentMember(id);
+    return this.neighbours.isPinged(id);
+  }
+
+  takeDials(now: Now): string[] {
+    return this.relays.takeDials(now).filter((address) => address !== this.#deps.self.address);
   }
 
   isUp(id: string, { monotonicMs }: Now): boolean | undefined {
@@ -278,26 +290,16 @@ export class MemberExchange implements GossipView {
     return this.#liveness.lastSeenMs(id) > lastSeenMs;
   }
 
-  /** The peers that receive pushes from this node. They forward the writes to the remaining members. */
-  members(): readonly ClusterMember[] {
-    const all = this.#deps.membership.members();
-    const neighbours = this.#currentNeighbours;
-    return neighbours === undefined ? all : all.filter(({ id }) => neighbours.all.has(id) || !this.#isCurrentMember(id));
-  }
-
-  /** True if the cluster is not a full mesh, so that received writes must be forwarded. */
-  get isSparse(): boolean {
-    return this.#currentNeighbours !== undefined;
-  }
-
   /**
    * Returns the peers whose last report differs from this node's member list or cluster id. They get an extra ping on the next tick, so
    * that membership changes spread quickly. Each difference triggers only one ping, in case the two sides never agree.
    */
   takeBehind(): ClusterMember[] {
     const ownIds = this.cluster.ids.join("");
+    const uninformed = this.relays.uninformed(this.neighbours.isDependent);
     return this.#deps.membership.members().filter(({ id, isUp, ping }) => {
       if (!this.isPinged(id)) return false;
+      if (uninformed.has(id) && ping === undefined) return true;
       // Gossip reports the member as unresponsive, so check it directly.
       if (isUp && ping === undefined && this.#liveness.isSuspected(id)) return true;
       const report = isUp && ping === undefined ? this.#reports.get(id) : undefined;
@@ -317,6 +319,7 @@ export class MemberExchange implements GossipView {
    */
   onUp({ listed }: ClusterMember): Output[] {
     this.#aloneAtMs = undefined;
+    this.relays.onChange();
     return listed || this.#identity.hasId ? [] : this.#announceIfChanged();
   }
 
@@ -327,7 +330,10 @@ export class MemberExchange implements GossipView {
 
   /** The member has stopped responding to this node. */
   onDown({ id }: ClusterMember, why: string, { monotonicMs }: Now): void {
-    if (id !== "" && this.isPinged(id)) this.#liveness.suspect(id, why === "connection refused", monotonicMs);
+    this.relays.onChange();
+    // That a spoke cannot dial a member says nothing about that member.
+    const isEvidence = id !== "" && this.isPinged(id) && !this.neighbours.isDependent;
+    if (isEvidence) this.#liveness.suspect(id, why === "connection refused", monotonicMs);
   }
 
   /** An operator declares that this member will not return. An address that never responded has no row, and is simply removed. */
@@ -356,7 +362,7 @@ export class MemberExchange implements GossipView {
     return extended;
   }
 
-  #extrasOf(output: PingOutput, now: Now): Pick<Extras, "cluster" | "members" | "absences"> {
+  #extrasOf(output: PingOutput, now: Now): Extras {
     const { membership } = this.#deps;
     const incoming = output.type === "reply" ? this.#currentPing : undefined;
     const address = output.type === "send" ? output.to : (incoming?.address ?? "");
@@ -367,11 +373,16 @@ export class MemberExchange implements GossipView {
     const id = incoming?.extras?.id ?? peer?.id ?? "";
     // Copies of one folder that start in the same millisecond have the same hash. Only the list shows them to each other.
     const isTwin = incoming !== undefined && this.#isCurrentMember(id) && this.#memberList.find(id)?.instance !== instance;
-    const absences = isRejected ? undefined : this.contacts.absences;
+    const cluster = this.#clusterInfoFor(address, peer, { id, instance });
+    if (isRejected) return { cluster, members: { hash: this.#memberList.hash } };
+    const members = this.#memberInfoFor(id, isTwin ? undefined : known, now);
+    const absences = this.contacts.absences((member) => this.relays.isRelayed(member));
     return {
-      cluster: this.#clusterInfoFor(address, peer, { id, instance }),
-      members: isRejected ? { hash: this.#memberList.hash } : this.#memberInfoFor(id, isTwin ? undefined : known, now),
+      cluster,
+      members,
+      ...(members.list !== undefined && { capable: members.list.map((row, at) => at === 0 || row.isCapable === true) }),
       ...(absences !== undefined && { absences }),
+      ...(this.hasRelays && { reach: this.relays.reachFor(peer, this.neighbours.isDependent) }),
     };
   }
 
@@ -379,14 +390,6 @@ export class MemberExchange implements GossipView {
     const ids = new Set(this.#deps.membership.members().map(({ id }) => id));
     for (const map of [this.#reports, this.#pinged, this.#sent]) for (const id of map.keys()) if (!ids.has(id)) map.delete(id);
     this.#liveness.retain(ids);
-  }
-
-  /** Undefined in a full mesh, where every member is a neighbour. */
-  get #currentNeighbours(): Neighbours | undefined {
-    if (this.#deps.peering.pingsEverybody) return undefined;
-    const { hash, ids } = this.#memberList;
-    if (this.#neighbours?.hash !== hash) this.#neighbours = { hash, are: neighboursOf(this.#deps.self.id, ids, this.#gossipPeers) };
-    return this.#neighbours.are;
   }
 
   get #missed(): string {
@@ -454,11 +457,14 @@ export class MemberExchange implements GossipView {
     const rejection = cluster === undefined ? undefined : this.#admit(ping, cluster, address, now);
     if (rejection !== undefined) return rejection;
     if (ping.kind === "pong" && members === undefined && id !== "") this.#memberList.enter({ id, name, instance, address }, now.wallMs);
-    const list = members?.list ?? [];
+    // A node before 0.10.0 announces only its own abilities.
+    const isCapable = (row: GossipMember, at: number) => extras?.capable?.[at] ?? (row.instance === instance && extras?.storesGroups);
+    const list = members?.list?.map((row, at) => (isCapable(row, at) === true ? { ...row, isCapable: true } : row)) ?? [];
     const { version } = this.#memberList;
     this.#memberList.merge(list, now.wallMs);
     if (id !== "") this.#recordReport(id, cluster, members, now);
     this.contacts.onPing(ping, now);
+    if (this.hasRelays) this.relays.onPing(ping, members?.hash === this.hash);
     const discovered = this.#unmet(list, version);
     const outputs = this.#removeGone(now);
     // Save an id at once when it is replaced or first shared, and the first members, who may adopt it from the reply. After a crash the
@@ -507,7 +513,7 @@ export class MemberExchange implements GossipView {
       const known = membership.findNode({ id, instance });
       // A row with this node's id is either from an earlier run, or from a node started later on a copy of its folder.
       const isSelf = instance === self.instance || (id === self.id && version <= ownVersion);
-      const isMet = isSelf || (known !== undefined && (known.isUp || known.instance === instance));
+      const isMet = isSelf || this.relays.isRemote(id) || (known !== undefined && (known.isUp || known.instance === instance));
       if (belongs !== "here" || isMet || (id !== self.id && this.#memberList.find(id)?.belongs !== "here")) return [];
       // The last address is the route that the reporting peer uses.
       return addresses.filter((address) => !address.includes("#")).map((address) => ({ address, name, id, instance, isNotified: true }));

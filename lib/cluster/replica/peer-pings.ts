@@ -7,6 +7,7 @@
  */
 import { sameSummary, type Message, type Ping, type Summary } from "../../core/wire/message.ts";
 import type { VoterExtras } from "../../core/wire/extras.ts";
+import { NOBODY, type Recipients } from "../../core/wire/relay.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { ClusterMember } from "../membership/member.ts";
@@ -76,6 +77,9 @@ export class PeerPings {
       const extras = { ...output.message.extras, id };
       if (member !== undefined && member.id !== "") extras.to = member.id;
       if (output.message.kind === "repair-request") extras.storesStreams = extras.storesGroups = true;
+      if (output.message.kind === "repair-request" && member?.isFar === true) extras.deflates = true;
+      const relayTo = output.message.kind === "push" ? this.#recipientsAt(member) : undefined;
+      if (relayTo !== undefined) extras.relayTo = relayTo;
       if (hasVoters === true) Object.assign(extras, { hasVoters, keepsHistory });
       return { ...output, to, message: { ...output.message, extras } };
     });
@@ -147,6 +151,9 @@ export class PeerPings {
     if (gossip.isWrongNode === true)
       return [...before, ...this.#withConsequences(this.#pinger.onWrongNode(from, pong, this.#summary(), now), now)];
     this.reports.receive(pong);
+    const { instance, name, extras: { id = "" } = {} } = pong;
+    if (members.relays.isRemote(id) && this.#deps.membership.find(from) === undefined)
+      return [...before, ...this.onDiscovered({ address: from, id, instance, name, isNotified: true }, now)];
     const result = this.#pinger.onPong(from, pong, this.#summary(), now);
     const outputs = result.isFirst === true ? result.outputs.map((output) => withHasJustMet(output, from)) : result.outputs;
     const more = this.#onPingResult({ ...result, outputs }, pong, now);
@@ -186,6 +193,14 @@ export class PeerPings {
     data().onProgress(exchange, now);
     if (isReceiving) membership.find(to)?.detector.onProgress(now.monotonicMs);
     return [];
+  }
+
+  /** Undefined leaves it to the peer, which forwards a push to all its neighbours in a large cluster. */
+  #recipientsAt(peer: ClusterMember | undefined): Recipients | undefined {
+    const { neighbours, relays } = this.#deps.members;
+    if (peer === undefined || neighbours.isSparse) return undefined;
+    const recipients = relays.recipientsAt(peer);
+    return recipients === NOBODY && !neighbours.isLarge ? undefined : recipients;
   }
 
   #onPingResult({ outputs, pullFrom, isFirst = false }: PingResult, { summary }: Ping, now: Now): Output[] {

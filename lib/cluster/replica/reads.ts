@@ -20,7 +20,7 @@ import type { Now } from "../../core/ports.ts";
 import { heldDots } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterMember } from "../membership/member.ts";
-import type { Pusher } from "../push/pusher.ts";
+import { RELAYED_DO_NOT_COUNT, type Pusher } from "../push/pusher.ts";
 import { refusedOf } from "../repair/puller.ts";
 import { rejectClient } from "./operations.ts";
 import type { Input } from "./input.ts";
@@ -42,6 +42,7 @@ export interface ReadPeers {
   nodeCount(): number;
   /** A clause for error messages that ends with that number. */
   describeNodes(): string;
+  hasRelayed?(): boolean;
 }
 
 /** Timeout of a query for the holders of a key. */
@@ -263,7 +264,10 @@ export class Reads {
   #fail(read: WaitingRead): Output {
     this.#forget(read);
     const copies = 1 + read.answered;
-    if (copies < read.copies) return this.#errorReply(read, "too-few-copies", `${copies} of ${read.copies} nodes answered the read`);
+    if (copies < read.copies) {
+      const hint = this.#peers.hasRelayed?.() === true ? RELAYED_DO_NOT_COUNT : "";
+      return this.#errorReply(read, "too-few-copies", `${copies} of ${read.copies} nodes answered the read${hint}`);
+    }
     return this.#errorReply(read, "behind", "no reachable node has seen the writes in the token yet");
   }
 

@@ -58,7 +58,10 @@ export class RepairMessages {
     const answer = this.#answers.step(request);
     if (answer === undefined) return [{ type: "again" }];
     if (answer instanceof ConcordError) return [refusedOf(from, answer)];
-    const message = answer.more ? answer : { ...answer, extras: { ...answer.extras, ...accountOf(store), mark: this.#deps.freeze.mark } };
+    const last = answer.more ? undefined : { ...accountOf(store), mark: this.#deps.freeze.mark };
+    const deflates = request.extras?.deflates === true ? { deflates: true } : undefined;
+    const message =
+      last === undefined && deflates === undefined ? answer : { ...answer, extras: { ...answer.extras, ...last, ...deflates } };
     const outputs: Output[] = [{ type: "reply", message }];
     if (answer.entries.length > 0) {
       const bytes = answer.entries.reduce((sum, entry) => sum + entry.key.length + entry.record.length, 0);

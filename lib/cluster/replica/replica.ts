@@ -52,6 +52,7 @@ export interface ReplicaOptions extends IdentityOptions, MemberExchangeOptions, 
 }
 
 export type { ClusterMember } from "../membership/member.ts";
+export type { RemoteMember } from "../membership/relays.ts";
 export type { Input, Operation } from "./input.ts";
 
 export class Replica {

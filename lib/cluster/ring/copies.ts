@@ -35,7 +35,6 @@ class PushTarget implements PushPeer {
 
 /** Set whenever the table or a report changes (moves.ts), so that a write only reads them. */
 class PartitionPeers implements CopyPeers {
-  readonly isSparse = false;
   open: readonly PushTarget[] = [];
   /** The peers whose copies are ready. */
   ready: readonly ClusterMember[] = [];

@@ -117,6 +117,8 @@ export type ReplicaEvent =
   | { readonly kind: "peer-down"; readonly peer: string; readonly why: string; readonly isNew?: boolean }
   /** `isNotified` is true if another member reported the peer. Otherwise the peer pinged this node. */
   | { readonly kind: "peer-learned"; readonly peer: string; readonly name: string; readonly isNotified?: boolean }
+  /** This node cannot dial the member, and stops pinging it. `via`: the name of the peer that relays to it, if any. */
+  | { readonly kind: "peer-remote"; readonly peer: string; readonly name: string; readonly via: string | undefined }
   /** The address turned out to belong to another known peer or to this node, and is no longer a separate peer. */
   | { readonly kind: "peer-merged"; readonly peer: string; readonly into: string | undefined }
   /** The peer belongs to another cluster, so no data is exchanged with it. */

@@ -21,6 +21,8 @@ export interface MemberView {
   readonly lagMs?: number | undefined;
   /** Which side opens the connection, if only one can; otherwise undefined. Messages still flow both ways (reverse polling). */
   readonly connects?: "peer" | "this-node" | undefined;
+  /** The name of the peer that relays to this member, which this node cannot dial. Its status is then the one that the relay reports. */
+  readonly via?: string | undefined;
 }
 
 /** The node's connection to an MQTT broker. */

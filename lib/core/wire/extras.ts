@@ -23,7 +23,9 @@ import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Cl
 import { decodeMemberEntries, encodeMemberEntries, type MemberEntries } from "./member-entries.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
 import { readPoint, writePoint, type Point } from "./point.ts";
+import { readFlags, readReach, readRecipients, writeFlags, writeReach, writeRecipients, type Reach, type Recipients } from "./relay.ts";
 import { readRingReport, readZones, writeRingReport, writeZones, type RingReport, type ZoneEntry } from "./ring-report.ts";
+import { HOLD_MS_MAX } from "./slow-links.ts";
 import { readCopyReport, readVoterState, writeCopyReport, writeVoterState, type CopyReport, type VoterState } from "./voter-state.ts";
 import { readWholeness, writeWholeness, type Wholeness } from "./wholeness.ts";
 
@@ -124,6 +126,18 @@ export interface Extras {
   readonly removalAnswer?: RemovalAnswer | undefined;
   /** In a ping, unless the sender reaches all members (lib/cluster/membership/contacts.ts). */
   readonly absences?: Absences | undefined;
+  /** In a ping in the default mode: the members that the sender reaches. */
+  readonly reach?: Reach | undefined;
+  /** In a ping with a member list: `isCapable` of each row. */
+  readonly capable?: readonly boolean[] | undefined;
+  /** In a push or a publish message: the receiver is to forward it to these members, and to no others. */
+  readonly relayTo?: Recipients | undefined;
+  /** In a ping: a push is on its slow way to the receiver, and explains a difference. */
+  readonly isPushing?: boolean | undefined;
+  /** In a reverse poll: the receiver may hold it for this long, instead of `WAIT_MS`. */
+  readonly holdMs?: number | undefined;
+  /** In a repair request: compress the answer. In the answer: it is compressed, and so are the pages that follow (frame.ts). */
+  readonly deflates?: boolean | undefined;
 }
 
 /** What a node with voters says about itself. */
@@ -206,6 +220,12 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   mark: { number: 48, write: (writer, mark) => writer.fixedChars(mark), read: (reader) => reader.fixedChars(8) },
   unfit: { number: 50, write: (writer, why) => writer.uint8(UNFIT.indexOf(why)), read: (reader) => UNFIT[reader.uint8()] ?? UNFIT[0] },
   wholeness: { number: 120, write: writeWholeness, read: readWholeness },
+  reach: { number: 121, write: writeReach, read: readReach },
+  capable: { number: 122, write: writeFlags, read: readFlags },
+  relayTo: { number: 123, write: writeRecipients, read: readRecipients },
+  isPushing: { number: 124, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  holdMs: { number: 125, write: (writer, ms) => writer.varint(ms), read: (reader) => reader.varint(HOLD_MS_MAX) },
+  deflates: { number: 126, write: (writer, does) => writer.uint8(does ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   lost: {
     number: 51,
     write(writer, marks) {

@@ -3,8 +3,11 @@
  *
  * The checksum is needed because TCP's misses about one damaged packet in 65,536, and proxies and disks on the path have none. It is
  * verified before any field is used. `decodeFrame` returns errors and does not throw them.
+ *
+ * A repair answer that was requested with `deflates` is another magic byte and its deflated frame. Each is compressed alone. Pushes never
+ * are: they mix a client's text with fresh secrets, which their length would reveal through TLS.
  */
-import { crc32 } from "node:zlib";
+import { constants, crc32, deflateRawSync, inflateRawSync } from "node:zlib";
 import { ByteReader, ByteWriter, malformed } from "../data/codec.ts";
 import { ConcordError } from "../errors.ts";
 import { atOnce, isNewStep, type Steps } from "../steps.ts";
@@ -18,6 +21,11 @@ export { entriesBytes } from "./frame-parts.ts";
 export const FRAME_BYTES_MAX = 16 * 1024 * 1024;
 
 const MAGIC = 0xc0;
+const DEFLATED_MAGIC = 0xc1;
+
+/** A smaller frame fits into one packet anyway. */
+const DEFLATED_BYTES_MIN = 1_024;
+
 /** Message names by number. */
 const NAMES = new Map(Object.entries(MESSAGES).map(([name, { number }]) => [number, name as MessageName]));
 
@@ -43,7 +51,24 @@ export function* encodeSteps(message: Message): Steps<Buffer> {
   if (message.kind === "push") writer.raw(encodedEntries(message.entries));
   else if ("entries" in message) yield* writeEntries(writer, message.entries);
   writer.uint32(crc32(writer.view()));
-  return writer.view();
+  if (message.kind !== "repair-answer" || message.extras?.deflates !== true || writer.length < DEFLATED_BYTES_MIN) return writer.view();
+  yield;
+  const deflated = Buffer.concat([Buffer.of(DEFLATED_MAGIC), deflate(writer.view())]);
+  return deflated.length < writer.length ? deflated : writer.view();
+}
+
+/** Takes about 10 ms per megabyte. */
+export function deflate(bytes: Uint8Array): Buffer {
+  return deflateRawSync(bytes, { level: constants.Z_BEST_SPEED });
+}
+
+/** Throws `malformed`. */
+export function inflate(bytes: Uint8Array): Buffer {
+  try {
+    return inflateRawSync(bytes, { maxOutputLength: FRAME_BYTES_MAX });
+  } catch {
+    throw malformed(`compressed bytes that are damaged, or hold more than ${FRAME_BYTES_MAX}`);
+  }
 }
 
 /** Encodes only entries and a checksum: one page of a streamed response (pages.ts). */
@@ -83,7 +108,10 @@ export function decodeFrame(frame: Uint8Array): Decoded {
 
 export function* decodeSteps(frame: Uint8Array): Steps<Decoded> {
   try {
-    return { ok: true, message: yield* readFrame(frame) };
+    if (frame[0] !== DEFLATED_MAGIC) return { ok: true, message: yield* readFrame(frame) };
+    const inflated = inflate(frame.subarray(1));
+    if (claimedKind(inflated) !== "repair-answer") throw malformed("a compressed frame that is no repair answer");
+    return { ok: true, message: yield* readFrame(inflated) };
   } catch (error) {
     if (error instanceof ConcordError) return { ok: false, problem: error.message };
     throw error;

@@ -29,6 +29,8 @@ export interface GossipMember {
   readonly hasJoined: boolean;
   /** The member's addresses. The first is the one that it advertises. */
   readonly addresses: readonly string[];
+  /** The process of this version knows all kinds of entries, as from 0.6.0 on. It travels beside the list, as `capable` in extras.ts. */
+  readonly isCapable?: boolean | undefined;
 }
 
 export interface MemberGossip {
@@ -226,6 +228,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
         ...(storesGroups === true && { storesGroups }),
         ...(Number.isSafeInteger(contactMs) && contactMs! >= 0 && { contactMs }),
         ...(isDormant === true && { isDormant }),
+        ...(row.isCapable === true && { isCapable: true }),
       };
     });
     const ids = cluster.ids.slice(0, CLUSTER_IDS_MAX).map(charsOf);

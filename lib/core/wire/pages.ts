@@ -21,7 +21,7 @@ import { compareDots, type Dot } from "../data/dot.ts";
 import { dotsOf } from "../data/entry.ts";
 import type { RepairAnswer, RepairRequest, WireEntry, Message } from "./message.ts";
 import { absoluteOf, RELATIVE_EXCEPTIONS_MAX, wholeContext, type RelativeContext } from "../data/relative-context.ts";
-import { encodeEntriesSteps, encodeSteps, FRAME_BYTES_MAX } from "./frame.ts";
+import { deflate, encodeEntriesSteps, encodeSteps, FRAME_BYTES_MAX } from "./frame.ts";
 import { malformed } from "../data/bytes.ts";
 import type { Steps } from "../steps.ts";
 
@@ -204,8 +204,10 @@ export function* framePartSteps(message: Message, continues = false): Steps<Buff
   return withHead(yield* encodeSteps(message), continues ? CONTINUES : 0);
 }
 
-export function* pagePartSteps(entries: readonly WireEntry[]): Steps<Buffer> {
-  return withHead(yield* encodeEntriesSteps(entries), 1);
+/** `first`: the first frame of the response, which says whether its pages are compressed. */
+export function* pagePartSteps(entries: readonly WireEntry[], first?: RepairAnswer): Steps<Buffer> {
+  const page = yield* encodeEntriesSteps(entries);
+  return withHead(first?.extras?.deflates === true ? deflate(page) : page, 1);
 }
 
 function withHead(body: Buffer, flags: number): Buffer {

@@ -12,4 +12,7 @@ export interface Transport {
 /** How long a reverse poll stays open. Servers and proxies time out requests after ten seconds or more. */
 export const WAIT_MS = 8_000;
 
+/** The HTTP header that names the request which a poller's large reply answers, so that its progress can be reported. */
+export const REPLY_HEADER = "concord-reply-to";
+
 export const POLL_HEADERS = { prefer: `wait=${WAIT_MS / 1_000}` } as const;

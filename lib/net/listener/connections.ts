@@ -52,7 +52,9 @@ class Connection implements Watched {
     if (response === undefined) return { reason: "request", progress };
     if (response.headersSent && !response.writableFinished) return { reason: "reader", progress, mayPause: response.mayPause };
     const bytes = this.#socket.bytesRead - this.#bytesBefore;
-    return response.req.complete ? { reason: "handler", progress, bytes } : { reason: "body", progress: this.#requests, bytes };
+    return response.req.complete
+      ? { reason: "handler", progress, bytes, mayPause: response.mayPause }
+      : { reason: "body", progress: this.#requests, bytes };
   }
 
   expire(reason: Wait["reason"]): void {

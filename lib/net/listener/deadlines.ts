@@ -4,7 +4,7 @@
  * Progress counts, not elapsed time: a large response may take minutes while its client keeps reading, and a large body may arrive over a
  * slow link. A client that stops reading, or only sends an occasional byte, is disconnected.
  */
-import { arrivalMsMax } from "../http/limits.ts";
+import { arrivalMsMax } from "../../core/wire/slow-links.ts";
 
 /** What a request or a connection waits for. */
 export interface Wait {
@@ -17,7 +17,7 @@ export interface Wait {
 }
 
 export interface Pausable {
-  /** Set on a backup or an export. Its reader may be a pipe into ssh, which asks for a password first. */
+  /** Set on a backup or an export. Its reader may be a pipe into ssh, which asks for a password first. Also set for peers on slow links. */
   mayPause?: boolean;
 }
 
@@ -68,7 +68,7 @@ export function createDeadlines(handlerMsMax: number, isFull: () => boolean = ()
       case "body":
         return arrivalMsMax(ARRIVAL_MS, bytes);
       case "handler":
-        return handlerMsMax + bytes / HANDLED_BYTES_PER_MS_MIN;
+        return mayPause ? PAUSE_MS_MAX : handlerMsMax + bytes / HANDLED_BYTES_PER_MS_MIN;
       case "reader":
         return mayPause ? PAUSE_MS_MAX : Math.min(handlerMsMax, STALLED_MS);
       case "ping":

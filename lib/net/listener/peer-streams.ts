@@ -9,7 +9,7 @@ import { createServer, STATUS_CODES, type IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { WebSocket } from "ws";
 import { THIS_PROCESS } from "../../core/interface/requester.ts";
-import { arrivalMsMax } from "../http/limits.ts";
+import { arrivalMsMax } from "../../core/wire/slow-links.ts";
 import type { FetchApp, StreamHandler } from "./app.ts";
 import { decodeEnvelope, encodeEnvelope, ENVELOPE_BYTES_MAX, STREAM_PATH, STREAM_REQUESTS_MAX } from "../../core/wire/stream.ts";
 import { MeteredResponse, type Meter } from "./meter.ts";

@@ -14,7 +14,8 @@ import { createServer as createTcpServer, type AddressInfo, type Server, type So
 import { createServer as createTlsServer, type Server as TlsServer, type TLSSocket } from "node:tls";
 import type { Bindings, FetchApp } from "./app.ts";
 import { CLOSE, errorFormatOf, formatError, HttpError, RETRY } from "../http/errors.ts";
-import { arrivalMsMax, BODY_BYTES_MAX, WAITING_MAX } from "../http/limits.ts";
+import { arrivalMsMax } from "../../core/wire/slow-links.ts";
+import { BODY_BYTES_MAX, WAITING_MAX } from "../http/limits.ts";
 import { assert, ConcordError } from "../../core/errors.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
 import { handleRequest } from "./adapter.ts";

@@ -3,24 +3,28 @@
  * delay packets for seconds, so a peer that has responded recently gets a longer timeout and is not reported as unreachable.
  */
 import { buildConnector } from "undici";
+import { forSlowLinks } from "../../core/wire/slow-links.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
 
-/** Enough to connect to another continent. */
+/** With the default `--timeout`, enough to connect to another continent. */
 const TIMEOUT_MS = 1_000;
 
 /** Routers on a slow link usually buffer one or two seconds of traffic, sometimes more. */
 const LONG_TIMEOUT_MS = 8_000;
 
-/** `respondedRecently` selects the longer timeout. */
-export function connectorOf(tls: TlsTexts | undefined, respondedRecently: () => boolean): buildConnector.connector {
+/** `respondedRecently` selects the longer timeout. Both grow with `timeoutMs`, the node's `--timeout`. */
+export function connectorOf(tls: TlsTexts | undefined, timeoutMs: number, respondedRecently: () => boolean): buildConnector.connector {
   const secured = tls && ({ cert: tls.cert, key: tls.key, ca: tls.ca, minVersion: TLS_VERSION_MIN } as const);
-  const quick = buildConnector({ timeout: TIMEOUT_MS, ...secured });
-  const slow = buildConnector({ timeout: LONG_TIMEOUT_MS, ...secured });
+  const quickMs = forSlowLinks(TIMEOUT_MS, timeoutMs);
+  const quick = buildConnector({ timeout: quickMs, ...secured });
+  const slow = buildConnector({ timeout: forSlowLinks(LONG_TIMEOUT_MS, timeoutMs), ...secured });
+  const noConnection = () => new Error(`no connection within ${Math.round(quickMs / 1_000)} s`);
+  const congested = () => new DOMException("the link is congested, or the peer is down", "TimeoutError");
   return (options, callback) => {
-    if (!respondedRecently()) return quick(options, callback);
-    slow(options, (...[error, socket]) => {
+    const [connect, timeoutError] = respondedRecently() ? [slow, congested] : [quick, noConnection];
+    connect(options, (...[error, socket]) => {
       if (error === null) callback(error, socket);
-      else callback(isTimeout(error) ? new DOMException("the link is congested, or the peer is down", "TimeoutError") : error, null);
+      else callback(isTimeout(error) ? timeoutError() : error, null);
     });
   };
 }

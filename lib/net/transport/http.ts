@@ -35,6 +35,8 @@ export interface HttpTransportOptions {
   readonly address: string;
   /** A request is aborted after this time without progress. */
   readonly timeoutMs: number;
+  /** Connections stay open from one ping to the next, if the peer allows it. */
+  readonly pingEveryMs?: number | undefined;
   /** Returns the current signing keys. Without it, requests are not signed. */
   readonly keys?: (() => ClusterKeys) | undefined;
   /** Returns the current certificate and CA. Without it, https uses the system's CAs and http is allowed. */
@@ -60,6 +62,7 @@ export interface PeerRequest {
   readonly path: string;
   readonly json?: string | undefined;
   readonly frame?: Pick<Exchange, "headers" | "body" | "waitMs"> | undefined;
+  readonly onMoving?: OnProgress | undefined;
 }
 
 export interface PeerResponse {
@@ -82,8 +85,8 @@ export interface HttpTransport extends Transport {
   close(): Promise<void>;
 }
 
-/** The maximum number of connections per peer. Enough for a ping, a push and a repair at the same time. */
-const CONNECTIONS_MAX = 4;
+/** The maximum number of connections per peer. Enough for a ping, a push, a repair, two reverse polls and a reply at the same time. */
+const CONNECTIONS_MAX = 6;
 
 /** The maximum number of queued and running requests per peer. Further messages are dropped, and repair recovers the data. */
 const IN_FLIGHT_MAX = 64;
@@ -93,6 +96,7 @@ const PEERS_MAX = 256;
 
 /** Longer than the default ping interval, and shorter than the server's idle timeout. */
 const KEEP_ALIVE_MS = 11_500;
+const KEEP_ALIVE_MS_MAX = 70_000;
 
 /** The statuses returned by a peer without a `/peer` route. */
 const BASE_STATUSES: ReadonlySet<number> = new Set([404, 405, 501]);
@@ -230,10 +234,10 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
     send(to, message) {
       if (!closed) void deliverOrReport(to, message);
     },
-    async request(to, { method, path, json, frame = { headers: json === undefined ? {} : JSON_HEADERS, body: json } }) {
+    async request(to, { method, path, json, onMoving, frame = { headers: json === undefined ? {} : JSON_HEADERS, body: json } }) {
       const peer = peerAt(to);
       try {
-        return await retryStale(() => exchange(peer, { method, path, ...frame }));
+        return await retryStale(() => exchange(peer, { method, path, ...frame }, onMoving));
       } catch (error) {
         // The peer may come back as a Concord node, so detect its protocol again.
         peer.isBase = false;
@@ -262,7 +266,7 @@ const NO_BODY = new Uint8Array(0);
 /** Throws `invalid`, because an address learned from a ping can be any string. */
 function openPeer(
   address: string,
-  { address: from, timeoutMs, keys, tls: currentTls }: HttpTransportOptions,
+  { address: from, timeoutMs, pingEveryMs = 0, keys, tls: currentTls }: HttpTransportOptions,
   onHungUp: () => void,
 ): HttpPeer {
   if (!/^https?:/i.test(address) || !URL.canParse(address)) throw new ConcordError("invalid", "its address is not an HTTP URL");
@@ -270,14 +274,15 @@ function openPeer(
   const tls = currentTls?.();
   if (tls !== undefined && url.protocol !== "https:")
     throw new ConcordError("invalid", "its address uses http://, but this node requires TLS");
+  const keepAliveMs = Math.min(KEEP_ALIVE_MS_MAX, Math.max(KEEP_ALIVE_MS, 1.15 * pingEveryMs));
   const pool = new Pool(url.origin, {
     connections: CONNECTIONS_MAX,
-    connect: connectorOf(tls, () => performance.now() - peer.lastReceivedMs < timeoutMs),
+    connect: connectorOf(tls, timeoutMs, () => performance.now() - peer.lastReceivedMs < timeoutMs),
     // undici's timeouts would ignore the progress of a large upload, so idle-timeout.ts is used instead.
     headersTimeout: 0,
     bodyTimeout: 0,
-    keepAliveTimeout: KEEP_ALIVE_MS,
-    keepAliveMaxTimeout: KEEP_ALIVE_MS,
+    keepAliveTimeout: Math.round(keepAliveMs),
+    keepAliveMaxTimeout: Math.round(keepAliveMs),
   });
   const session = keys === undefined ? undefined : new SigningSession(keys);
   const path = url.pathname.replace(/\/$/, "");

@@ -6,6 +6,7 @@ import { Pool, type buildConnector } from "undici";
 import type { ClusterKeys } from "../auth/cluster-key.ts";
 import { SigningSession, type SignedResponse } from "../auth/signing-session.ts";
 import type { TlsTexts } from "../auth/tls-files.ts";
+import { PEER_TIMEOUT_MS } from "../../core/wire/slow-links.ts";
 import { connectorOf } from "./connector.ts";
 import { reasonOf, reasonOfResponse } from "./http-reason.ts";
 import { IdleTimeout, inChunks } from "./idle-timeout.ts";
@@ -128,7 +129,7 @@ export class OnceClient {
     void known?.pool.close();
     const url = new URL(address);
     if (tls !== undefined && url.protocol !== "https:") throw new Error("its address uses http://, but this node requires TLS");
-    const connector = connectorOf(tls, () => false);
+    const connector = connectorOf(tls, PEER_TIMEOUT_MS, () => false);
     const connect: buildConnector.connector = (options, callback) =>
       connector(options, (...result) => {
         if (result[0] !== null) this.#connectErrors.add(result[0]);

@@ -6,7 +6,7 @@
 import type { Readable } from "node:stream";
 import { ConcordError } from "../../core/errors.ts";
 import { runDeferred } from "../../core/steps.ts";
-import { decodeEntriesSteps, decodeSteps, FRAME_BYTES_MAX } from "../../core/wire/frame.ts";
+import { decodeEntriesSteps, decodeSteps, FRAME_BYTES_MAX, inflate } from "../../core/wire/frame.ts";
 import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
 import { PART_HEAD_BYTES, readPartHead, PageReader, type PartHead } from "../../core/wire/pages.ts";
 import { IdleTimeout } from "./idle-timeout.ts";
@@ -45,6 +45,7 @@ export class PageStream {
   #buffered: Buffer[] = [];
   #bufferedBytes = 0;
   #reader: PageReader | undefined;
+  #isDeflated = false;
   #isFinished = false;
 
   /** The stream is closed after `timeoutMs` without a request or without data. `onMoving` reports progress on the awaited page. */
@@ -105,13 +106,14 @@ export class PageStream {
     if (part === undefined) return undefined;
     const length = PART_HEAD_BYTES + bytes;
     if (isPage) {
-      const entries = await runDeferred(decodeEntriesSteps(part), setImmediate);
+      const entries = await runDeferred(decodeEntriesSteps(this.#isDeflated ? inflate(part) : part), setImmediate);
       return this.#reader && { ...this.#reader.answerOf(entries, exchange), part: { is: "page", bytes: length } };
     }
     const decoded = await runDeferred(decodeSteps(part), setImmediate);
     if (!decoded.ok || decoded.message.kind !== "repair-answer")
       throw new ConcordError("malformed", "a part of the stream is not a repair answer");
     const is = this.#reader === undefined ? "first" : continues ? "frame" : "last";
+    if (is === "first") this.#isDeflated = decoded.message.extras?.deflates === true;
     this.#reader ??= new PageReader(decoded.message);
     if (is === "last") {
       this.#isFinished = true;

@@ -5,8 +5,9 @@
 import { runDeferred } from "../../core/steps.ts";
 import { decodeSteps, encodeSteps } from "../../core/wire/frame.ts";
 import type { Message } from "../../core/wire/message.ts";
-import { POLL_HEADERS, WAIT_MS } from "../../core/wire/transport.ts";
+import { POLL_HEADERS, REPLY_HEADER, WAIT_MS } from "../../core/wire/transport.ts";
 import type { HttpTransport } from "./http.ts";
+import { UPLOAD_BYTES_MIN } from "./idle-timeout.ts";
 
 /** `waits` marks a long poll. The result is "failed" if there was no readable response. */
 export type HttpReversePoll = (
@@ -14,23 +15,26 @@ export type HttpReversePoll = (
   message: Message,
   waits: boolean,
   onResult: (result: Message | undefined | "failed") => void,
+  onMoving?: () => void,
 ) => void;
 
 /** `address` is this node's address, as in its pings. */
 export function createHttpReversePoll(transport: Pick<HttpTransport, "request">, address: string): HttpReversePoll {
-  const send = async (to: string, message: Message, waits: boolean): Promise<Message | undefined | "failed"> => {
+  const send = async (to: string, message: Message, waits: boolean, onMoving?: () => void): Promise<Message | undefined | "failed"> => {
     const frame = await runDeferred(encodeSteps(message), setImmediate);
-    const headers = { "content-type": "application/octet-stream", from: address, ...(waits && POLL_HEADERS) };
+    const replyTo = frame.length < UPLOAD_BYTES_MIN ? {} : { [REPLY_HEADER]: String(message.exchange) };
+    const headers = { "content-type": "application/octet-stream", from: address, ...(waits ? POLL_HEADERS : replyTo) };
     const { status, body } = await transport.request(to, {
       method: "POST",
       path: "/peer",
-      frame: { headers, body: frame, waitMs: waits ? WAIT_MS : undefined },
+      frame: { headers, body: frame, waitMs: waits ? (message.extras?.holdMs ?? WAIT_MS) : undefined },
+      onMoving: (received) => received && onMoving?.(),
     });
     if (status === 204) return undefined;
     const decoded = status === 200 ? await runDeferred(decodeSteps(body), setImmediate) : undefined;
     return decoded?.ok === true ? decoded.message : "failed";
   };
-  return (to, message, waits, onResult) => {
-    send(to, message, waits).then(onResult, () => onResult("failed"));
+  return (to, message, waits, onResult, onMoving) => {
+    send(to, message, waits, onMoving).then(onResult, () => onResult("failed"));
   };
 }

@@ -31,6 +31,8 @@ export function createHttpLinks(node: Node, clock: Clock, options: HttpTransport
     address: options.address,
     transport: http,
     poll: createHttpReversePoll(http, options.address),
+    pingEveryMs: options.pingEveryMs,
+    timeoutMs: options.timeoutMs,
     neverPolls: limits.neverPolls === true,
     node,
     membership,

@@ -62,9 +62,14 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
     const others = members.map((member, at) => {
       const { currentAddress: peer, sinceMs, roundTripMs } = member;
       const state = STATES[member.status];
-      return { name: member.name, address: peer, state, sinceMs, roundTripMs, lagMs: member.lagMs(now.monotonicMs), ...results[at] };
+      const isSpoke = !member.listed && replica.members.hasRelays && links.sideOf(member.address) === "peer";
+      const lagMs = member.lagMs(now.monotonicMs);
+      return { name: member.name, address: peer, state, sinceMs, roundTripMs, lagMs, ...(isSpoke && { isSpoke }), ...results[at] };
     });
-    return { nowMs: Math.round(now.wallMs), nodes: [here, ...others], ...(conflicts !== undefined && { conflicts }) };
+    const remote = replica.members.relays.remote.map(({ id: _id, hasJoined: _hasJoined, ...member }) => {
+      return { ...member, state: member.via === undefined ? "down" : "up", isSpoke: true };
+    });
+    return { nowMs: Math.round(now.wallMs), nodes: [here, ...others, ...remote], ...(conflicts !== undefined && { conflicts }) };
   };
 }
 

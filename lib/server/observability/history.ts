@@ -82,7 +82,8 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
       if (event.kind === "peer-up") startSpan(event.peer, "unknown");
       else if (event.kind === "in-sync") startSpan(event.peer, "same");
       else if (event.kind === "differs") startSpan(event.peer, "other");
-      else if (event.kind === "peer-merged" || event.kind === "peer-gone") for (const map of [spans, causes]) map.delete(event.peer);
+      else if (event.kind === "peer-merged" || event.kind === "peer-gone" || event.kind === "peer-remote")
+        for (const map of [spans, causes]) map.delete(event.peer);
       else if (event.kind === "peer-down") startSpan(event.peer, "away");
       else if (event.kind === "repair-started") causes.set(event.peer, causeOf(event.peer));
       else if (event.kind === "repair-ended" && event.receipt.entriesIn + event.receipt.dropped > 0) {

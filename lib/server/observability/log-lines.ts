@@ -23,6 +23,7 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
     case "peer-foreign":
     case "peer-other-layout":
     case "peer-gone":
+    case "peer-remote":
     case "peer-merged":
     case "alone":
       return lineOfMember(event);
@@ -149,6 +150,9 @@ function lineOfMember(event: EventOf<`peer-${string}` | "alone">): Line {
       return warn(`Peer ${event.peer} is down: ${event.why}`);
     case "peer-merged":
       return debug(event.into === undefined ? `${event.peer} is this node itself` : `${event.peer} and ${event.into} are the same node`);
+    case "peer-remote":
+      if (event.via === undefined) return debug(`Member ${event.peer} is away, and is no longer pinged`);
+      return info(`Member ${event.peer} is reached through ${event.via}`);
     case "alone":
       return warn(aloneText(event.unreached));
     case "peer-learned":

@@ -39,10 +39,24 @@ export function expectMeeting(world: World, machines: readonly Machine[]): void 
  * polls.
  */
 export function checkAllKnown(world: World, machines: readonly Machine[]): void {
+  if (world.plan.hubs !== undefined) return checkStar(world, machines, world.plan.hubs);
   if (world.plan.faults.some(({ kind }) => kind === "one-side")) return;
   for (const machine of machines) {
     const missing = machines.find((other) => other !== machine && !upAt(machine).includes(other.name));
     if (missing !== undefined) world.fail("member-unknown", `${machine.name} does not know ${missing.name}`);
+  }
+}
+
+/** Each spoke is a peer of every hub, and every node shows all others as alive. */
+function checkStar(world: World, machines: readonly Machine[], hubs: number): void {
+  for (const [at, machine] of machines.entries()) {
+    const { peers } = machine.running!.kv.status();
+    for (const [otherAt, { name }] of machines.entries()) {
+      const isShown = peers.some(
+        (peer) => peer.name === name && peer.status !== "dead" && (peer.via === undefined) === Math.min(at, otherAt) < hubs,
+      );
+      if (otherAt !== at && !isShown) world.fail("member-unknown", `${machine.name} does not show ${name} as it is connected`);
+    }
   }
 }
 

@@ -474,7 +474,7 @@ export class Machine implements Receiver {
     };
     const timing = this.#timing();
     const reversePolling = this.#network.hasOneWayLinks
-      ? createReversePolls({ machine: this, network: this.#network, transport, replica, node: () => node, later: timing.later })
+      ? createReversePolls({ ...options, machine: this, network: this.#network, transport, replica, node: () => node, later: timing.later })
       : undefined;
     const isOlder = this.#world.events.nowMs < (this.#world.plan.primary?.olderUntilMs ?? 0);
     const asKnown = (message: Message): Message => (isOlder ? withoutHistory(message) : message);

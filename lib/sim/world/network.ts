@@ -46,6 +46,9 @@ interface Link {
 }
 
 export class Network {
+  /** For each machine: how often it has failed to connect, and the frames that it has sent or been sent. */
+  readonly refusedDials = new Map<string, number>();
+  readonly traffic = new Map<string, { frames: number; bytes: number }>();
   readonly #world: World;
   readonly #receivers = new Map<string, Receiver>();
   readonly #links = new Map<string, Link>();
@@ -110,6 +113,7 @@ export class Network {
       return;
     }
     const { events, coverage } = this.#world;
+    this.refusedDials.set(from, (this.refusedDials.get(from) ?? 0) + 1);
     events.after(this.#linkOf(from, to).prng.skewed(1, 1_000), () => {
       coverage.count("one-side");
       this.#receivers.get(from)?.unreachable(to, "no connection");
@@ -125,7 +129,7 @@ export class Network {
       isDone = true;
     };
     if (this.#isBlocked(from, to)) return events.after(1, () => end("failed"));
-    events.after(REVERSE_POLL_TIMEOUT_MS + (waits ? WAIT_MS : 0), () => end("failed"));
+    events.after(REVERSE_POLL_TIMEOUT_MS + (waits ? (message.extras?.holdMs ?? WAIT_MS) : 0), () => end("failed"));
     const answer: PollCallback = (result) => {
       if (typeof result === "object")
         return this.#transmit(to, from, result, false, (polled) => {
@@ -162,6 +166,10 @@ export class Network {
     const streamed = isRequest ? onward?.request(from, to, message) : onward?.reply(from, to, message);
     const frame = encodeFrame(this.#withStaleSketch(this.#linkOf(from, to), streamed ?? message));
     if (frame.length > FRAME_BYTES_MAX) this.#world.fail("frame-too-large", `${from} sends ${frame.length} bytes to ${to}`);
+    for (const end of [from, to]) {
+      const { frames = 0, bytes = 0 } = this.traffic.get(end) ?? {};
+      this.traffic.set(end, { frames: frames + 1, bytes: bytes + frame.length });
+    }
     const cut = this.#cutOf(from, to);
     if (cut?.refuses === true && isRequest) events.after(1, () => this.#receivers.get(from)?.unreachable(to, "connection refused"));
     if (cut !== undefined) return coverage.count(cut.shape);

@@ -16,8 +16,9 @@ export function replicaLimits({
   firstCells,
   windowGapsMax = REPLICA_DEFAULTS.windowGapsMax,
   pingRangesMax = REPLICA_DEFAULTS.pingRangesMax,
+  pingEveryMs = REPLICA_DEFAULTS.pingEveryMs,
 }: Settings) {
   const planned = { answerBytesMax, answerStepMax, pushKeysMax, dropsAllowed, dropShareMax, entryBytes, firstCells };
   const entries = { stepEntriesMax: STEP_ENTRIES, firstStepEntries: 1, sweepMax: STEP_ENTRIES };
-  return { ...REPLICA_DEFAULTS, ...entries, stepRangesMax: STEP_RANGES, ...planned, windowGapsMax, pingRangesMax };
+  return { ...REPLICA_DEFAULTS, ...entries, stepRangesMax: STEP_RANGES, ...planned, windowGapsMax, pingRangesMax, pingEveryMs };
 }

@@ -24,6 +24,7 @@ interface ReversePollDeps {
   readonly network: { poll(from: string, to: string, message: Message, waits: boolean, onResult: PollCallback): void };
   readonly transport: Transport;
   readonly replica: Replica;
+  readonly pingEveryMs: number;
   readonly node: () => Node;
   /** Schedules a callback, which is dropped if the node crashes first. */
   readonly later: (afterMs: number, run: () => void) => void;
@@ -35,7 +36,7 @@ interface Recipient {
   readonly reversePolling: ReversePolling | undefined;
 }
 
-export function createReversePolls({ machine, network, transport, replica, node, later }: ReversePollDeps): ReversePolling {
+export function createReversePolls({ machine, network, transport, replica, node, later, pingEveryMs }: ReversePollDeps): ReversePolling {
   return new ReversePolling({
     address: machine.name,
     transport,
@@ -44,6 +45,7 @@ export function createReversePolls({ machine, network, transport, replica, node,
       receive: (from, message, reply) => node().receive(from, message, reply),
       unreachable: (to, why) => node().unreachable(to, why),
     },
+    pingEveryMs,
     membership: replica.membership,
     clock: machine.clock,
     later,

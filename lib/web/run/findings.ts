@@ -79,6 +79,7 @@ function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
   }
   if (state === "unknown")
     return [{ what: `${name} has not responded yet`, isBad: false, text: "Check that it is running and that its address is correct." }];
+  if (node.isSpoke === true) return [];
   if (status === undefined) return [{ what: `${name} did not report its status`, isBad: false, text: sentence(why ?? "no response") }];
   const findings: Finding[] = status.attention.map((text) => ({ what: `${name} needs a decision`, isBad: true, text: sentence(text) }));
   if (status.stopped !== undefined)

@@ -68,8 +68,8 @@ export function mayBeCutOff({ nodes }: Cluster): boolean {
 }
 
 /** The pings take longer than the voters to give up on a node. */
-function isSilent({ state, status }: ClusterNode): boolean {
-  return state === "down" || status === undefined;
+function isSilent({ state, status, isSpoke }: ClusterNode): boolean {
+  return state === "down" || (status === undefined && isSpoke !== true);
 }
 
 function describeAvailability(cluster: Cluster): string {
@@ -92,9 +92,11 @@ function describeAvailability(cluster: Cluster): string {
 }
 
 function describeSync(nodes: readonly ClusterNode[]): string {
-  const up = nodes.filter(isUp);
+  // The queried node compares its data only with its own peers.
+  const up = nodes.filter((node) => isUp(node) && node.via === undefined);
   if (up.length < 2) return "";
   const { odd, forMs } = findOutliers(nodes);
+  if (odd.length === 0 && nodes.some(({ via }) => via !== undefined)) return `${listed(up.map(nameOf))} hold the same data.`;
   if (odd.length === 0 && up[0]!.status?.partitions !== undefined) return "The copies of each partition hold the same data.";
   if (odd.length === 0) return up.length === 2 ? "Both hold the same data." : "They hold the same data.";
   const isRepaired = up.some(({ status }) => status?.repairing !== undefined);
@@ -112,7 +114,7 @@ export function findOutliers(nodes: readonly ClusterNode[]): { readonly odd: rea
   const differing = others.filter(({ lagMs = 0 }) => lagMs >= DIFFERS_MS);
   const forMs = Math.max(0, ...differing.map(({ lagMs = 0 }) => lagMs));
   const hashes = new Set(differing.map(({ status }) => status?.hash));
-  const isQueriedOdd = others.length > 1 && differing.length === others.length && hashes.size === 1;
+  const isQueriedOdd = others.length > 1 && differing.length === others.length && hashes.size === 1 && differing[0]!.isSpoke !== true;
   return { odd: isQueriedOdd ? [queried!] : differing, forMs };
 }
 

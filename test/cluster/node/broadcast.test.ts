@@ -5,6 +5,7 @@ import { Broadcast, LOST_AFTER_MS, WAITING_BYTES_MAX } from "../../../lib/cluste
 
 interface FakePeer {
   readonly address: string;
+  readonly id: string;
   readonly route: string;
   isUp: boolean;
   reads: number;
@@ -13,6 +14,7 @@ interface FakePeer {
 function open() {
   const peers: FakePeer[] = ["b", "old"].map((address) => ({
     address,
+    id: address,
     route: `${address}:1`,
     isUp: true,
     reads: address === "old" ? 7 : 9,

@@ -11,7 +11,8 @@
  */
 import type { IncomingMessage } from "node:http";
 import { digestOf } from "../../../net/auth/signature.ts";
-import { arrivalMsMax, BODY_BYTES_MAX } from "../../../net/http/limits.ts";
+import { arrivalMsMax } from "../../../core/wire/slow-links.ts";
+import { BODY_BYTES_MAX } from "../../../net/http/limits.ts";
 import { assert } from "../../../core/errors.ts";
 import { isUtf16, notUtf8, withoutBom } from "../../../core/json/text.ts";
 import type { HttpContext } from "./context.ts";

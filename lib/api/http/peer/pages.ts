@@ -25,7 +25,7 @@ export function pagesOf(request: RepairRequest, first: RepairAnswer, fetchPage: 
     if (reply?.kind !== "repair-answer") return undefined;
     const part = sender.partFor(reply);
     if ("last" in part) return { bytes: await runDeferred(framePartSteps(part.last), setImmediate), isLast: true };
-    const steps = "page" in part ? pagePartSteps(part.page) : framePartSteps(part.frame, true);
+    const steps = "page" in part ? pagePartSteps(part.page, first) : framePartSteps(part.frame, true);
     return { bytes: await runDeferred(steps, setImmediate), isLast: false };
   };
   let nextPart: Promise<Part | undefined> = runDeferred(framePartSteps(first), setImmediate).then((bytes) => ({ bytes, isLast: false }));

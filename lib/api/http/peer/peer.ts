@@ -10,7 +10,7 @@ import { decodeFrame, encodeFrame, encodeSteps, FRAME_BYTES_MAX } from "../../..
 import { EXTRAS_HEADER } from "../../../core/wire/extras.ts";
 import { isStreamed, rowOf, withoutExtras, type Message, type Ping, type RepairRequest } from "../../../core/wire/message.ts";
 import { PAGES_FOLLOW, PAGES_WANTED, canStream } from "../../../core/wire/pages.ts";
-import { POLL_HEADERS } from "../../../core/wire/transport.ts";
+import { POLL_HEADERS, REPLY_HEADER } from "../../../core/wire/transport.ts";
 import { STREAM_HEADER } from "../../../core/wire/stream.ts";
 import type { Seal } from "../../../net/auth/verifier.ts";
 import { namedHandlers, type Handler } from "../exchange/context.ts";
@@ -39,6 +39,8 @@ export interface ReversePollInbox {
   wait(ping: Ping, respond: (message: Message | undefined) => void): () => void;
   /** Accepts the peer's reply to such a message. False if no request matches it. */
   acceptReply(reply: Message): boolean;
+  /** The reply to this request is still arriving. */
+  onReplyMoving?(exchange: number): void;
 }
 
 /** The part of the access control that checks the frames of a lasting connection. */
@@ -110,6 +112,7 @@ export function createPeerRoutes(inbox: PeerInbox, bodies: Bodies, access: Frame
           resolve(result);
         };
         endWithInput(incoming, outgoing);
+        if (message.extras?.holdMs !== undefined) Object.assign(outgoing, { mayPause: true });
         outgoing.once("close", reversePolling.wait(message, onMessage));
       });
     }
@@ -158,7 +161,9 @@ export function createPeerRoutes(inbox: PeerInbox, bodies: Bodies, access: Frame
     const { incoming, outgoing, load } = c.env;
     // A web page cannot send this type to another origin without a preflight.
     if (incoming.headers["content-type"] !== FRAME_TYPE) throw new HttpError(415, `frames are sent as ${FRAME_TYPE}`);
-    const result = await handleFrame(incoming, await bodies.frame(c, FRAME_BYTES_MAX), outgoing);
+    const result = await handleFrame(incoming, await whileArriving(inbox, incoming, bodies.frame(c, FRAME_BYTES_MAX)), outgoing);
+    // A slow link may stall. The peer decides when to give up.
+    outgoing.mayPause = result !== undefined && ("pages" in result || "entries" in result);
     // Nodes ping each other constantly, so unneeded headers are left out.
     outgoing.sendDate = false;
     outgoing.removeHeader("connection");
@@ -178,6 +183,13 @@ export function createPeerRoutes(inbox: PeerInbox, bodies: Bodies, access: Frame
   };
 
   return namedHandlers({ message, stream });
+}
+
+/** Reports a poller's large reply every second, until it has arrived or its reader has given up. */
+function whileArriving(inbox: PeerInbox, { headers }: IncomingMessage, frame: Promise<Uint8Array>): Promise<Uint8Array> {
+  if (headers[REPLY_HEADER] === undefined) return frame;
+  const timer = setInterval(() => inbox.reversePolling?.onReplyMoving?.(Number(headers[REPLY_HEADER])), 1_000);
+  return frame.finally(() => clearInterval(timer));
 }
 
 function streamHandlerOf(incoming: IncomingMessage, access: FrameAccess | undefined, deliver: Deliver): StreamHandler {

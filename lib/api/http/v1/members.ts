@@ -18,6 +18,7 @@ const member = v.object({
   lagMs: v.optional(v.pipe(v.number(), v.description("How long its data has differed."))),
   joined: v.pipe(v.boolean(), v.description("It joined explicitly, so it stays a member until it leaves or is forgotten.")),
   why: v.optional(v.pipe(v.string(), v.description("Why it is down."))),
+  via: v.optional(v.pipe(v.string(), v.description("The member that relays to it, if the responding node cannot dial it."))),
 });
 
 const cluster = v.object({
@@ -39,20 +40,23 @@ export function createMemberList({ members }: OperationDeps): Operation {
   });
 }
 
-export function createMayStop({ mayStop }: OperationDeps): Operation {
+export function createMayStop({ mayStop, members }: OperationDeps): Operation {
+  const warnings = v.optional(v.pipe(v.array(v.string()), v.description("What its stop costs other members.")));
   return createOperation({
     summary: "Whether this node may be stopped",
     description:
       "Asks the other nodes to confirm that they hold this node's data, and waits up to 3 s for them. If the answer is no, the status is 409 and the detail has the reasons.",
     query: {},
     headers: {},
-    responses: { 200: { description: "It may be stopped.", content: { "application/json": v.object({ mayStop: v.literal(true) }) } } },
+    responses: {
+      200: { description: "It may be stopped.", content: { "application/json": v.object({ mayStop: v.literal(true), warnings }) } },
+    },
     errorStatuses: [409],
     example: "curl localhost:8001/v1/may-stop",
     async handle(c) {
       const reasons = await mayStop();
       if (reasons.length > 0) throw new HttpError(409, reasons.join("; "), { kind: "still-needed" });
-      return json(c, { mayStop: true });
+      return json(c, { mayStop: true, ...(members.warnings().length > 0 && { warnings: members.warnings() }) });
     },
   });
 }

@@ -44,6 +44,8 @@ export interface MemberAdmin {
   /** Without a name, this node leaves. Resolves with false while leaving is still in progress. */
   leave(name: string | undefined): Promise<boolean>;
   forget(name: string): void;
+  /** What the other members would lose without this node. */
+  warnings(): readonly string[];
   /** Resolves with the name of the node at this address once it is a member. */
   join(address: string): Promise<string>;
 }
