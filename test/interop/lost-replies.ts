@@ -21,6 +21,9 @@ async function writeThroughFaults(connect, { nodes, control }) {
     create: (store, key) => store.put(key, 1, { ifAbsent: true }),
     delete: (store, key) => store.delete(key),
   };
+  const plain = connect({ nodes });
+  await plain.put("plain", new Uint8Array(0));
+  if (!(await plain.touch("plain", 60000)) || !(await plain.delete("plain"))) throw new Error("a write without a body has failed");
   for (const [kind, write] of Object.entries(writes))
     for (let i = 0; i < 4; i++) {
       const [store, key] = [connect({ nodes }), "lost/" + kind + i];
@@ -95,7 +98,11 @@ export async function countEffects(t: Teardown, run: (target: Target) => Promise
   const count = (isCounted: (one: (typeof counted)[number]) => boolean): number => counted.filter(isCounted).length;
   const counts = {
     writes: counted.length,
-    lostReplies: proxy.counts.broken,
+    // A write that the node has refused would prove nothing.
+    lostReplies: Math.min(
+      proxy.counts.broken,
+      count(({ key, effects }) => key.startsWith("lost/") && effects > 0),
+    ),
     unknown: count(({ mayBeStored }) => mayBeStored === true),
     notStored: count(({ mayBeStored }) => mayBeStored === false),
     failedOver: count(({ isMoved }) => isMoved),

@@ -76,7 +76,7 @@ export const section: Section = {
     ),
 };
 
-/** OTHER_BUN and OTHER_DENO add the programs of other versions. */
+/** OTHER_BUN and OTHER_DENO add the programs of other versions. Deno before 2.9 fails, because it resends deletions. */
 function runtimes(): [name: string, program: string, ...args: string[]][] {
   // The makers ship each program in one package per platform, and npm has installed those that fit.
   const installed = (scope: string, file: string): string => join(MODULES, scope, readdirSync(join(MODULES, scope)).sort()[0]!, file);

@@ -9,7 +9,7 @@ import { createConnection } from "./connection.ts";
 import { ClientError } from "./error.ts";
 import { goingToHolders } from "./holders.ts";
 import { createNodes } from "./nodes.ts";
-import { isBrowser, sentOnce } from "./runtime.ts";
+import { fetchOnce, isBrowser } from "./runtime.ts";
 import type { Connection, ConnectOptions } from "./types.ts";
 import { AS_JAVASCRIPT, AS_TEXT, WITH_STRINGS, type TextOrBytes } from "./value.ts";
 
@@ -107,8 +107,7 @@ export function connect(target: string | ConnectOptions): unknown {
     throw new ClientError("invalid", `text must be "string" or "bytes", got ${JSON.stringify(text)}`);
   if (text === "string" && json === "text")
     throw new ClientError("invalid", 'with json: "text" every string is JSON, so it cannot be combined with text: "string"');
-  // Look up the global on each call, because the application may replace it.
-  const fetch = options.fetch ?? ((input: string, init: RequestInit) => globalThis.fetch(input, sentOnce(init)));
+  const fetch = options.fetch ?? fetchOnce;
   const codec = json === "text" ? AS_TEXT : text === "string" ? WITH_STRINGS : AS_JAVASCRIPT;
   const transport = { fetch, token, timeoutMs };
   const nodes = createNodes(addresses.map(parseBaseUrl), transport, codec);

@@ -8,7 +8,7 @@
  */
 import { ClientError, type ClientErrorDetails } from "./error.ts";
 import { exchange, parseJsonReply, openStream, type NodeRequest, type Reply, type Stream, type Transport } from "./exchange.ts";
-import { isBrowser } from "./runtime.ts";
+import { mayResend } from "./runtime.ts";
 import type { NodeState } from "./types.ts";
 import { AS_JAVASCRIPT, type ValueCodec } from "./value.ts";
 
@@ -157,10 +157,10 @@ function asNotApplied(error: ClientError): ClientError {
   return new NotAppliedError(error.code, error.message, { ...detailsOf(error), mayBeStored: false });
 }
 
-/** A browser resends a request when a reused connection breaks, so even a refusal may answer the second copy of a stored write. */
+/** If the runtime has resent the request, even a refusal may answer the second copy of a stored write. */
 function mayBeApplied(error: ClientError, attempt: Attempt): boolean {
   const isUncertain = NODE_SPECIFIC.has(error.code) || error.code === "unknown-outcome";
-  return isBrowser() || error.mayBeStored || (isUncertain && !wasNotApplied(error, attempt));
+  return mayResend(attempt.request.body !== undefined) || error.mayBeStored || (isUncertain && !wasNotApplied(error, attempt));
 }
 
 /** Sets `mayBeStored` on the final error. */
