@@ -6,6 +6,9 @@ import type { Wholeness } from "../../core/wire/wholeness.ts";
 
 const NEAR_MS_MAX = 10;
 
+/** The first ping also waits for a connection, and for code that has not been compiled yet. */
+const FIRST_NEAR_MS_MAX = 150;
+
 export class ClusterMember {
   /** The address at which the peer was first known. It is the peer's unique key on this node. */
   readonly address: string;
@@ -54,7 +57,8 @@ export class ClusterMember {
   whyDown: string | undefined;
   roundTripMs: number | undefined;
   /** Any one round trip may include a busy moment. */
-  shortestRoundTripMs = Infinity;
+  #shortestMs = Infinity;
+  #roundTrips = 0;
   summary: Summary | undefined;
   /** What it has last said. Undefined if it runs 0.9.0 or older, or if both nodes are whole. */
   wholeness: Wholeness | undefined;
@@ -103,9 +107,15 @@ export class ClusterMember {
     return this.status === "alive" || this.status === "suspect";
   }
 
+  onRoundTrip(ms: number): void {
+    this.roundTripMs = ms;
+    this.#shortestMs = Math.min(this.#shortestMs, ms);
+    this.#roundTrips++;
+  }
+
   /** The peer is on another network, so bytes cost more than compressing them. */
   get isFar(): boolean {
-    return this.roundTripMs !== undefined && this.shortestRoundTripMs > NEAR_MS_MAX;
+    return this.#roundTrips > 0 && this.#shortestMs > (this.#roundTrips === 1 ? FIRST_NEAR_MS_MAX : NEAR_MS_MAX);
   }
 
   /** How long the peer has been out of sync: 0 while in sync, undefined before the first comparison. */

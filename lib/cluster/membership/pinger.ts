@@ -402,8 +402,7 @@ export class Pinger {
   }
 
   #recordPong(member: ClusterMember, sentMs: number, now: Now): void {
-    member.roundTripMs = now.monotonicMs - sentMs;
-    member.shortestRoundTripMs = Math.min(member.shortestRoundTripMs, member.roundTripMs);
+    member.onRoundTrip(now.monotonicMs - sentMs);
     member.ping = undefined;
     member.needsAnotherPing = false;
     member.lastSeenMs = now.monotonicMs;

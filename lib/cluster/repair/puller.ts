@@ -55,6 +55,9 @@ const REPORT_EVERY_MS = 5_000;
 const SLOW_PAGE_MS = 2_000;
 const TURN_MS = 15_000;
 
+/** A peer that is catching up is asked this rarely, for what only it has. Anything more would slow it down, and could not be verified. */
+const CATCH_UP_PAUSE_MS = 60_000;
+
 /** Upper limit of the exponential backoff. */
 const BACKOFF_MAX_MS = 60_000;
 
@@ -122,6 +125,8 @@ export class Puller {
   readonly #postponed = new Map<string, number>();
   /** Peers that are repairing from this node, each with the deadline for its next request. */
   readonly #served = new Map<string, number>();
+  /** Peers whose last ping said that they are catching up, each with the time of this node's last repair from it. */
+  readonly #catchingUp = new Map<string, number>();
   #session: Session | undefined;
   readonly stalls = new Stalls();
   readonly receipts = new Receipts();
@@ -267,6 +272,20 @@ export class Puller {
     else this.#served.delete(peer);
   }
 
+  /** Whether a long repair is bringing this node entries. */
+  isCatchingUp({ monotonicMs }: Now): boolean {
+    const session = this.#session;
+    if (session === undefined || session.pull.counts.entriesIn === 0 || session.pull.hasLastPage) return false;
+    return monotonicMs - session.startedMs > this.#options.jitterMs && monotonicMs - this.advancedMs < this.#options.answerTimeoutMs;
+  }
+
+  /** A ping has said whether its sender is catching up. That is no stall. */
+  onPing(peer: string, isCatchingUp: boolean, now: Now): void {
+    if (!isCatchingUp) this.#catchingUp.delete(peer);
+    else if (!this.#catchingUp.has(peer)) this.#catchingUp.set(peer, now.monotonicMs);
+    if (isCatchingUp) this.stalls.onProgress(peer, now);
+  }
+
   /** The response is slow but still arriving, so the timeout restarts. */
   onProgress(exchange: number, now: Now): void {
     if (this.#session?.exchange !== exchange) return;
@@ -299,6 +318,7 @@ export class Puller {
     this.#scheduled.delete(peer);
     this.#postponed.delete(peer);
     this.#served.delete(peer);
+    this.#catchingUp.delete(peer);
     this.stalls.forget(peer);
     this.receipts.onMark(peer, undefined);
     this.#gaps.onMark(peer, undefined);
@@ -374,16 +394,18 @@ export class Puller {
   #startDue(now: Now): Output[] {
     for (const [peer, { notBeforeMs, summary, isManual, acceptsRemovals = false, isUrgent = false }] of this.#scheduled) {
       if (notBeforeMs > now.monotonicMs || (!isUrgent && (this.#served.get(peer) ?? 0) > now.monotonicMs)) continue;
+      if (!isManual && this.#waitsForCatchUp(peer, now)) continue;
+      if (this.#catchingUp.has(peer)) this.#catchingUp.set(peer, now.monotonicMs);
       this.#scheduled.delete(peer);
       this.#postponed.delete(peer);
       if (this.sources?.mayRepairFrom(peer) === false) return [...(isManual ? [this.#notASource(peer, now)] : []), ...this.#startDue(now)];
       // A repair from another peer has already brought this node to the same state.
       if (!isManual && summary !== undefined && sameSummary(summary, this.#store.summary())) continue;
-      const doubted = this.#behind.has(peer) || this.#failures.has(peer);
+      const doubted = (this.#behind.has(peer) && !this.#catchingUp.has(peer)) || this.#failures.has(peer);
       const mirror = this.sources?.beginRepair();
       // A primary never repairs itself, and its history is the proof for any removal.
       const waits = this.#behind.get(peer) ?? 0;
-      const canWait = !isUrgent && mirror === undefined && waits < BEHIND_MAX;
+      const canWait = !isUrgent && mirror === undefined && (waits < BEHIND_MAX || this.#catchingUp.has(peer));
       const pull = new Pull(this.#store, "delta", this.#options, canWait, this.#sketches, hintOf(summary, this.#store.summary(), doubted));
       pull.acceptsRemovals = acceptsRemovals || mirror !== undefined;
       pull.mirror = mirror;
@@ -409,6 +431,12 @@ export class Puller {
       return [{ type: "event", event: { kind: "repair-started", peer } }, ...this.#proceed(this.#session, now)];
     }
     return [];
+  }
+
+  /** After `behind`, this node has all entries that the peer had. Clients and leaves that need a receipt do not wait. */
+  #waitsForCatchUp(peer: string, { monotonicMs }: Now): boolean {
+    if (!this.#behind.has(peer) || (this.receipts.awaitedBy(peer) ?? this.#gaps.awaitedBy(peer)) !== undefined) return false;
+    return monotonicMs - (this.#catchingUp.get(peer) ?? -Infinity) < CATCH_UP_PAUSE_MS;
   }
 
   #notASource(peer: string, { wallMs }: Now): Output {

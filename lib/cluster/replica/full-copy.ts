@@ -142,6 +142,7 @@ export class FullCopy implements Placement {
 
   onPing(ping: Ping, member: ClusterMember, now: Now): Output[] {
     const why = ping.extras?.ring === undefined ? undefined : "it runs with --copies and this node does not";
+    this.copy.puller.onPing(member.address, ping.extras?.isCatchingUp === true, now);
     if (ping.extras?.isPushing === true || this.copy.pusher.isSlowTo(member.address, now)) this.copy.onSlowPush(member.address, now);
     if (why === undefined) this.copy.onCompared(member, sameSummary(ping.summary, this.summary()), now, ping.extras?.seen);
     return [...this.#node.members.noteLayout(member, ping, why), ...this.#leave.onPing(ping, member, now)];
@@ -160,7 +161,13 @@ export class FullCopy implements Placement {
       const seen = this.copy.postponement.contextToSend(now);
       const peer = this.#receiverOf(output, input);
       const isPushing = peer !== undefined && this.copy.pusher.isSlowTo(peer.address, now);
-      return { ...(seen && { seen }), ...(isPushing && { isPushing }), ...duplicatesExtra([[0, this.data]]) };
+      const isCatchingUp = this.copy.puller.isCatchingUp(now);
+      return {
+        ...(seen && { seen }),
+        ...(isPushing && { isPushing }),
+        ...(isCatchingUp && { isCatchingUp }),
+        ...duplicatesExtra([[0, this.data]]),
+      };
     };
     return this.#leave.withHandoff(withPingExtras(outputs, extrasOf));
   }

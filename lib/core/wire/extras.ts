@@ -134,6 +134,8 @@ export interface Extras {
   readonly relayTo?: Recipients | undefined;
   /** In a ping: a push is on its slow way to the receiver, and explains a difference. */
   readonly isPushing?: boolean | undefined;
+  /** In a ping: the sender's repair has been bringing it entries for a while. */
+  readonly isCatchingUp?: boolean | undefined;
   /** In a reverse poll: the receiver may hold it for this long, instead of `WAIT_MS`. */
   readonly holdMs?: number | undefined;
   /** In a repair request: compress the answer. In the answer: it is compressed, and so are the pages that follow (frame.ts). */
@@ -224,6 +226,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   capable: { number: 122, write: writeFlags, read: readFlags },
   relayTo: { number: 123, write: writeRecipients, read: readRecipients },
   isPushing: { number: 124, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  isCatchingUp: { number: 127, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   holdMs: { number: 125, write: (writer, ms) => writer.varint(ms), read: (reader) => reader.varint(HOLD_MS_MAX) },
   deflates: { number: 126, write: (writer, does) => writer.uint8(does ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   lost: {

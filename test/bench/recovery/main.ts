@@ -9,7 +9,7 @@ import { findRedis, type RedisProgram } from "../cluster/systems.ts";
 import { megabytes } from "../cluster/usage.ts";
 import { oneOf, positive, PROGRAM_FLAGS, PROGRAM_USAGE, programOf, runBenchmark, sizesIn, type Program } from "../harness.ts";
 import { startNodes, startValkey, type Recoverable } from "./systems.ts";
-import { CASES, fill, runTrial, shuffled, type Case, type Figures, type Workload } from "./trial.ts";
+import { CASES, fill, KINDS, runTrial, shuffled, type Case, type Figures, type Workload } from "./trial.ts";
 
 const SYSTEMS = ["valkey", "default", "voters", "released-default", "released-voters"] as const;
 
@@ -19,6 +19,7 @@ const USAGE = `Usage: npm run bench -- recovery [flags]
   --sizes=100000             numbers of keys, such as 100000,1000000
   --bytes=80                 the size of a value; --sizes=10000 --bytes=100000 is 1 GB
   --stores=used              also fresh. In a used store, another key was overwritten after each, under 1,000 incarnations
+  --kind=string              or ttl, for strings with a TTL, or hash, for hashes of one field. Those two begin with a fresh store
   --overwritten=50           first overwrite this percentage of the keys. Default: none
   --cases=${CASES.join()}
                              the node is emptied, or has missed a write of every key, of 10 %, or of ten keys
@@ -60,17 +61,19 @@ export function run(): Promise<void> {
 function readPlan(args: string[]): Plan {
   const text = { type: "string" } as const;
   const options = { ...PROGRAM_FLAGS, sizes: text, bytes: text, overwritten: text, cases: text, systems: text, rtt: text, writes: text };
-  const { values } = parseArgs({ args, options: { ...options, stores: text } });
+  const { values } = parseArgs({ args, options: { ...options, stores: text, kind: text } });
+  const kind = oneOf(Object.keys(KINDS) as Workload["kind"][], values.kind ?? "string");
   const systems = values.systems?.split(",").map((name) => oneOf(SYSTEMS, name)) ?? SYSTEMS;
   const redis = findRedis();
   if (systems.includes("valkey") && redis === undefined) throw new Error("Install valkey-server, or name it in VALKEY_SERVER.");
   return {
     ...programOf(values),
     systems,
+    kind,
     redis,
     sizes: sizesIn(values.sizes ?? "100000"),
     cases: values.cases?.split(",").map((name) => oneOf(CASES, name)) ?? CASES,
-    stores: (values.stores ?? "used").split(",").map((name) => oneOf(STORES, name)),
+    stores: (kind === "string" ? (values.stores ?? "used") : "fresh").split(",").map((name) => oneOf(STORES, name)),
     valueBytes: positive("bytes", values.bytes ?? "80"),
     overwrittenShare: values.overwritten === undefined ? 0 : Math.min(1, positive("overwritten", values.overwritten) / 100),
     rttMs: values.rtt === undefined ? 0 : positive("rtt", values.rtt),

@@ -10,7 +10,15 @@ import type { Recoverable } from "./systems.ts";
 export const CASES = ["emptied", "all", "tenth", "ten"] as const;
 export type Case = (typeof CASES)[number];
 
+/** The write of each kind of key. */
+export const KINDS = {
+  string: (key: string, value: string) => command("SET", key, value),
+  ttl: (key: string, value: string) => command("SET", key, value, "EX", "86400"),
+  hash: (key: string, value: string) => command("HSET", key, "field", value),
+};
+
 export interface Workload {
+  readonly kind: keyof typeof KINDS;
   readonly keys: number;
   readonly valueBytes: number;
   readonly writesPerSecond: number;
@@ -41,14 +49,14 @@ const POLL_MS = 100;
 const RECOVERY_MS_MAX = 900_000;
 
 /** Writes a new value to `count` different keys in random order, as an application would. */
-export async function fill(system: Recoverable, { keys, valueBytes }: Workload, count = keys): Promise<void> {
+export async function fill(system: Recoverable, { kind, keys, valueBytes }: Workload, count = keys): Promise<void> {
   const value = randomBytes(valueBytes).toString("base64url").slice(0, valueBytes);
   const order = shuffled(keys);
   let written = 0;
   const next = () => {
     const lines = Math.min(Math.ceil(PIPELINE_BYTES / valueBytes), count - written);
-    const text = Array.from({ length: lines }, () => command("SET", keyAt(order[written++]!), value)).join("");
-    return lines === 0 ? undefined : [{ text, lines, expected: /^(\+OK\r\n)+$/ }];
+    const text = Array.from({ length: lines }, () => KINDS[kind](keyAt(order[written++]!), value)).join("");
+    return lines === 0 ? undefined : [{ text, lines, expected: /^((\+OK|:[01])\r\n)+$/ }];
   };
   await runClients(system.source.url, next, 0, FILL_CLIENTS);
   await settle(system);

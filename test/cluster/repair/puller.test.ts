@@ -376,3 +376,45 @@ test("a repair from a peer that has just repaired is postponed, but not indefini
   puller.postpone("e", at(0));
   t.is(puller.scheduledCount, 1, "a manual repair is not postponed");
 });
+
+test("a peer that is catching up is asked once a minute, and only for its own entries", async (t) => {
+  const bench = await createBench();
+  const { mine, theirs, puller } = bench;
+  for (const key of ["k", "l"]) theirs.put(key, json("1"), NOW);
+  pullToEnd(mine, theirs);
+  mine.remove("k", undefined, NOW);
+  theirs.remove("l", undefined, NOW);
+  const afterPing = (elapsedMs: number, isCatchingUp: boolean): string | undefined => {
+    theirs.put(`own${elapsedMs}`, json("1"), NOW);
+    puller.onPing("b", isCatchingUp, at(elapsedMs));
+    puller.schedule("b", true, at(elapsedMs));
+    const receipt = runSession(bench, elapsedMs);
+    return receipt && `${receipt.kind} ${receipt.result}, ${mine.count} keys`;
+  };
+  t.deepEqual(
+    [0, 10_000, 59_999, 60_000, 70_000, 120_000].map((elapsedMs) => afterPing(elapsedMs, true)),
+    ["delta behind, 2 keys", undefined, undefined, "delta behind, 5 keys", undefined, "delta behind, 7 keys"],
+  );
+  t.deepEqual(puller.stalls.list(at(130_000)), []);
+  t.is(afterPing(130_000, false), "full joined, 7 keys");
+});
+
+test("a repair whose pages are slow lets another peer have a turn, and then goes on", async (t) => {
+  const { mine, theirs, puller } = await createBench({ answerBytesMax: 1 });
+  mine.put("own", json("1"), NOW);
+  for (let i = 0; i < 20; i++) theirs.put(`k${i}`, json("1"), NOW);
+  const turns = (pageMs: number, fromMs: number): number => {
+    for (const peer of ["slow", "other"]) puller.schedule(peer, true, at(fromMs));
+    let [outputs, nowMs] = [puller.onTick(at(fromMs)), fromMs];
+    while (receiptIn(outputs) === undefined) {
+      const isBusy = outputs.some(({ type }) => type === "continue");
+      if (!isBusy) nowMs += pageMs;
+      outputs = (isBusy ? puller.onContinue(at(nowMs)) : puller.onAnswer(exchanged(requestIn(outputs), theirs), at(nowMs))).outputs;
+    }
+    return nowMs;
+  };
+  const endMs = turns(4_000, 0);
+  t.deepEqual([endMs, mine.count < theirs.count], [16_000, true]);
+  t.regex(shown(puller.onTick(at(endMs))).join(), /to other$/);
+  t.is(puller.scheduledCount, 1);
+});
