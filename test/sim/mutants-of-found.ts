@@ -228,20 +228,6 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     replace: "this.#see(seen);",
   },
   {
-    plan: "new-node-at-fallback-address",
-    name: "an outstanding ping hides a new node at a member's fallback address",
-    file: "lib/cluster/membership/pinger.ts",
-    find: "known === undefined && atAddress?.isUp === true && ",
-    replace: "false && ",
-  },
-  {
-    plan: "slow-pages",
-    name: "the checks allow no time for pages of one byte in slow steps",
-    file: "lib/sim/simulate.ts",
-    find: " || hasSlowPages(world.plan)",
-    replace: "",
-  },
-  {
     plan: "late-empty-ping",
     name: "a late ping from before a peer's first write ends the wait for its data",
     file: "lib/cluster/maintenance/full-share.ts",

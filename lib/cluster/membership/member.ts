@@ -7,7 +7,7 @@ import type { Wholeness } from "../../core/wire/wholeness.ts";
 const NEAR_MS_MAX = 10;
 
 /** The first ping also waits for a connection, and for code that has not been compiled yet. */
-const FIRST_NEAR_MS_MAX = 150;
+const FIRST_NEAR_MS_MAX = 100;
 
 export class ClusterMember {
   /** The address at which the peer was first known. It is the peer's unique key on this node. */

@@ -43,8 +43,8 @@ interface Report extends Omit<Reach, "members"> {
   readonly reached: ReadonlySet<string>;
 }
 
-/** The pause between two attempts is this share of the time for which they have failed. */
-const PAUSE_SHARE = 0.1;
+/** The pause between two attempts is one ping interval for each such time that they have failed. */
+const PAUSE_GROWS_EVERY_MS = 100_000;
 const PAUSE_MS_MAX = 6 * 3_600_000;
 
 /** A member that this node has just heard of becomes a peer within this time, unless its address is taken. */
@@ -182,7 +182,7 @@ export class Relays {
   /** The addresses of the remote members that are due for another attempt. */
   takeDials({ monotonicMs }: Now): string[] {
     const addresses = [...this.#remote].flatMap(([id, remote]) => {
-      const pauseMs = Math.min(PAUSE_MS_MAX, Math.max(this.#pingEveryMs, PAUSE_SHARE * (monotonicMs - remote.firstDialMs)));
+      const pauseMs = Math.min(PAUSE_MS_MAX, this.#pingEveryMs * Math.max(1, (monotonicMs - remote.firstDialMs) / PAUSE_GROWS_EVERY_MS));
       if (monotonicMs - remote.lastDialMs < pauseMs) return [];
       remote.lastDialMs = monotonicMs;
       return this.#list.find(id)?.addresses ?? [];

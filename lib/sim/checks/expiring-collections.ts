@@ -98,7 +98,9 @@ export function checkExpiringCollections(world: World, machines: readonly Machin
       const collection = kv.get(key)?.collection;
       const shown = Array.from(collection?.members() ?? [], (member) => member.name.toString("latin1"));
       const deadline = deadlineIn(store.read(deadlineKey(key)));
-      const coveredMs = deadline === undefined || deadline.expiresAtMs === 0 ? -1 : deadline.coversUntilMs;
+      // A member that an `EXPIRE` has seen gets a TTL, also if a concurrent one has set the deadline.
+      const setMs = store.read(deadlineKey(key)).map(({ stamp }) => stamp.ms);
+      const coveredMs = deadline === undefined || deadline.expiresAtMs === 0 ? -1 : Math.max(deadline.coversUntilMs, ...setMs);
       const stored = [...store.collections.entriesUnder(membersPrefix(key))].filter(([entry]) => entry !== deadlineKey(key));
       const ids = stored.map(([entry]) => placeOf(entry).id);
       const isLate = (siblings: Siblings): boolean => additionsIn(siblings).some(({ stamp }) => stamp.ms > coveredMs);

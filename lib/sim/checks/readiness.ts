@@ -25,14 +25,13 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
   // A ring's backup comes from the other nodes.
   const claimsNothing = (): boolean =>
     completeness.causesOf("ready", "no").length > 0 && (ring !== undefined || completeness.causesOf("backup", "refused").length > 0);
-  const { ledger, events, coverage } = world;
-  const startMs = events.nowMs;
+  const { ledger, coverage, losses } = world;
   const earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
   const firstCopy = ring === undefined ? watchFirstCopy(world, name, replica) : undefined;
   let hasWaited = false;
   let isChecked = false;
   const probe = (): void => {
-    if (isChecked || world.lastLossMs > startMs) return;
+    if (isChecked || world.losses > losses) return;
     if (claimsNothing()) {
       hasWaited = true;
       return;

@@ -264,14 +264,14 @@ export class Machine implements Receiver {
     // A loss during a rebuild can leave no rows at all, which is the same as an empty directory.
     this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
     this.#world.coverage.count(`restart-${fate}`);
-    this.#world.lastLossMs = this.#world.events.nowMs;
+    this.#world.onLoss();
     this.#world.log(() => `the folder of ${this.name} is ${fate === "copy" ? "the old copy" : fate} now`);
   }
 
   flipBits(records: number): number {
     if (!this.#world.mayLoseData(this.name)) return 0;
     this.#hitWhileOpening = true;
-    this.#world.lastLossMs = this.#world.events.nowMs;
+    this.#world.onLoss();
     return this.disk.flipBits(records, (count) => this.#prng.below(count));
   }
 
@@ -459,6 +459,7 @@ export class Machine implements Receiver {
     const view = data.observe(replica, clock);
     this.#world.onStarted?.(replica);
     this.#world.streams.watch(name, replica);
+    if (lostSomething) this.#world.recomputeFates();
     const readiness = watchReadiness(this.#world, name, replica);
     const generation = this.#generation;
     const transport = {
@@ -503,7 +504,6 @@ export class Machine implements Receiver {
     const stores = partitions && partitionedStores(partitions);
     const kv: NodeKv = createKv({ node, storage, stores, clock, name, address: name, keepsValuesWhole: true });
     this.#running = { node, kv, view, reversePolling, clock, readiness, asKnown };
-    if (lostSomething) this.#world.recomputeFates();
     this.#world.log(() => `${name} runs, with ${count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
     this.checkStore();
   }

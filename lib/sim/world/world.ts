@@ -45,6 +45,8 @@ export class World {
   lastChangeMs = 0;
   /** When a disk last lost something. */
   lastLossMs = -Infinity;
+  /** Tells apart the losses of one millisecond. */
+  losses = 0;
   /** When the state of a copy last changed on a disk. */
   lastMoveMs = -Infinity;
   /** The `--cluster` of every node that starts from now on. */
@@ -100,13 +102,18 @@ export class World {
     return hasPassed;
   }
 
+  onLoss(): void {
+    this.lastLossMs = this.events.nowMs;
+    this.losses++;
+  }
+
   /** Call this after a disk has lost records and its store has been reopened. */
   recomputeFates(): void {
     const holdings = [...this.disks.values()].filter((disk) => !disk.damaged && !disk.isRetired);
     const { lost, returned } = this.ledger.recompute(holdings);
     if (lost.length > 0) this.coverage.count("lost-for-good", lost.length);
     if (returned.length > 0) this.coverage.count("deletion-forgotten", returned.length);
-    this.lastLossMs = this.events.nowMs;
+    this.onLoss();
     this.lastChangeMs = this.events.nowMs;
     this.log(() => {
       const names = (records: typeof lost) => records.map(({ dot }) => this.ledger.label(dot)).join(" ") || "nothing";

@@ -371,3 +371,12 @@ test("an unreachable discovered node stays while it sends pings, and is forgotte
   bench.tick(2 * FORGET_AFTER_MS + 1);
   t.is(bench.membership.find("c"), undefined);
 });
+
+test("a new node at a member's fallback address is pinged, although a ping to that member is outstanding", (t) => {
+  const bench = createBench("b");
+  bench.tick(0);
+  bench.pong("b", 1);
+  bench.membership.addRoute(bench.membership.find("b")!, "c");
+  t.deepEqual(bench.tick(PING_MS), ["ping b"]);
+  t.deepEqual(bench.ping("c", PING_MS + 1), ["pong", "ping c"]);
+});
