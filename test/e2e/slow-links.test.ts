@@ -1,5 +1,6 @@
 /** Whatever moves over a slow link arrives, and crosses it once. */
 import { randomBytes } from "node:crypto";
+import { readFile } from "node:fs/promises";
 import test, { type ExecutionContext } from "ava";
 import { VALUE_BYTES_MAX } from "../../lib/cluster/config.ts";
 import { compared } from "../support/explained.ts";
@@ -10,9 +11,8 @@ import type { LinkShape } from "../support/slow-link.ts";
 import { createStar, order, startStar } from "../support/star.ts";
 import { createClient } from "../support/patience.ts";
 import { waitFor } from "../support/wait.ts";
-import { readFile } from "node:fs/promises";
 
-const SLOW = { kilobits: 256, roundTripMs: 100 };
+const SLOW = { kilobits: 256, roundTripMs: 120 };
 const STALLING = { ...SLOW, stalls: { forMs: 10_000, everyMs: 30_000 } };
 const SETTINGS = { pingfreq: 10, timeout: 60 };
 const LONG_WAIT = { withinMs: 300_000 };

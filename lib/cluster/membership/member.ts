@@ -6,7 +6,7 @@ import type { Wholeness } from "../../core/wire/wholeness.ts";
 
 const NEAR_MS_MAX = 10;
 
-/** The first ping also waits for a connection, and for code that has not been compiled yet. */
+/** The first two pings also wait for a connection, and for code that has not been compiled yet. */
 const FIRST_NEAR_MS_MAX = 100;
 
 export class ClusterMember {
@@ -115,7 +115,7 @@ export class ClusterMember {
 
   /** The peer is on another network, so bytes cost more than compressing them. */
   get isFar(): boolean {
-    return this.#roundTrips > 0 && this.#shortestMs > (this.#roundTrips === 1 ? FIRST_NEAR_MS_MAX : NEAR_MS_MAX);
+    return this.#roundTrips > 0 && this.#shortestMs > (this.#roundTrips <= 2 ? FIRST_NEAR_MS_MAX : NEAR_MS_MAX);
   }
 
   /** How long the peer has been out of sync: 0 while in sync, undefined before the first comparison. */
