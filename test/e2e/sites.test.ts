@@ -10,10 +10,11 @@ import { forget, leave, members } from "../../cmd/commands/members.ts";
 import { status } from "../../cmd/commands/status.ts";
 import { connectResp } from "../api/redis/resp-client.ts";
 import { runWithStreams } from "../cmd/terminal.ts";
+import { NEWEST, releasedProgram } from "../released/releases.ts";
 import { send } from "../support/http.ts";
 import { pairs, putAll, sameData } from "../support/process-clusters.ts";
-import type { NodeProcess } from "../support/processes.ts";
-import { allAlive, startStar } from "../support/star.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { allAlive, createStar, startStar } from "../support/star.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 
@@ -77,6 +78,36 @@ test.serial("a spoke takes a backup, may stop and leaves, and its last hub warns
   t.like(await run(leave, spokes[2]!), { exitCode: 0 });
   await sameData(nodes.slice(0, 3), 110);
   await waitFor("the others to drop it", async () => (await spokes[0]!.status())?.peers.length === 2, { nodes });
+});
+
+test.serial("spokes that all advertise the same address get each other's writes, also after restarts", async (t) => {
+  const { hubs, spokes, nodes } = await startStar(t, { spokes: 3, sharesAddress: true, pingfreq: 10, timeout: 30 });
+  for (const [round, restarted] of [spokes[0]!, hubs[0]!].entries()) {
+    for (const { url, name } of spokes) t.is((await send(url, "PUT", `/v1/kv/${name}-${round}?w=2`, { body: "1" })).status, 200, name);
+    await sameData(nodes, 3 * (round + 1));
+    await restarted.end("SIGTERM");
+    await restarted.start();
+    await allAlive(nodes);
+  }
+  for (const node of [hubs[0]!, spokes[1]!]) {
+    await waitFor("no finding", async () => (await run(doctor, node)).stdout.includes("No problems found."), { nodes });
+    t.is((await node.status())?.peers.length, 3);
+  }
+});
+
+test.serial("a star of the last release is upgraded node by node", async (t) => {
+  const star = await createStar(t, { spokes: 2, program: await releasedProgram(t, NEWEST) });
+  const nodes = [...star.nodes];
+  for (const node of nodes) await node.start();
+  for (const [at, { port, options }] of star.nodes.entries()) {
+    await nodes[at]!.end("SIGTERM");
+    const { program: _released, ...current } = options;
+    nodes[at] = await new NodeProcess(t, port, current).start();
+    for (const node of nodes) await putAll(node, pairs(`${node.name}-${at}-`, 1));
+    await sameData(nodes, 3 * (at + 1));
+  }
+  await allAlive(nodes);
+  t.is((await nodes[1]!.status())?.peers.find(({ name }) => name === "shop2")?.via, "hub1");
 });
 
 test.serial("with two hubs, either may die", async (t) => {

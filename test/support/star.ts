@@ -13,6 +13,8 @@ export interface StarOptions extends Pick<ProcessOptions, "program" | "flags" | 
   readonly link?: LinkShape;
   /** The hubs can dial the spokes after all, over links of the same shape. */
   readonly isDirect?: boolean;
+  /** All spokes advertise localhost with the first hub's port, as they do by default. */
+  readonly sharesAddress?: boolean;
   readonly scheme?: "http" | "https";
 }
 
@@ -26,7 +28,16 @@ export interface Star {
 
 /** The nodes are hub1, hub2, shop1, shop2 and so on. Does not start them. */
 export async function createStar(t: Teardown, options: StarOptions): Promise<Star> {
-  const { hubs: hubCount = 1, spokes: spokeCount, link, isDirect = false, scheme = "http", flags = [], ...common } = options;
+  const {
+    hubs: hubCount = 1,
+    spokes: spokeCount,
+    link,
+    isDirect = false,
+    sharesAddress = false,
+    scheme = "http",
+    flags = [],
+    ...common
+  } = options;
   const count = hubCount + spokeCount;
   const ports = await freePorts(count + spokeCount);
   const linked = link === undefined ? [] : ports.slice(0, isDirect ? count : 1);
@@ -37,7 +48,8 @@ export async function createStar(t: Teardown, options: StarOptions): Promise<Sta
   const nodes = ports.slice(0, count).map((port, at) => {
     const name = at < hubCount ? `hub${at + 1}` : `shop${at - hubCount + 1}`;
     const role = at < hubCount ? { peers, flags } : { flags: [...flags, `--join=${peers.join(",")}`] };
-    return new NodeProcess(t, port, { ...common, ...role, name, folder: join(home, name), address: urlAt(at) });
+    const address = sharesAddress && at >= hubCount ? `http://localhost:${ports[0]}` : urlAt(at);
+    return new NodeProcess(t, port, { ...common, ...role, name, folder: join(home, name), address });
   });
   return { hubs: nodes.slice(0, hubCount), spokes: nodes.slice(hubCount), nodes, links };
 }

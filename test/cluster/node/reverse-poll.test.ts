@@ -33,6 +33,9 @@ class Town {
   waiting = 0;
   made = 0;
   exchange = 0;
+  /** A proxy fails each poll that is held for longer. */
+  proxyMs = Infinity;
+  failed = 0;
   #due: { readonly atMs: number; readonly run: () => void }[] = [];
 
   later(afterMs: number, run: () => void): void {
@@ -50,7 +53,7 @@ class Town {
     this.nowMs = untilMs;
   }
 
-  addHost(name: string): Host {
+  addHost(name: string, pingEveryMs?: number): Host {
     const [received, up]: [string[], Set<string>] = [[], new Set()];
     const known = new Set<string>();
     const pingOf = (kind: Ping["kind"], exchange: number): Ping => ({
@@ -80,6 +83,7 @@ class Town {
     };
     const reversePolling = new ReversePolling({
       address: name,
+      pingEveryMs,
       transport: { send: (to, message) => this.#send(host, to, message) },
       poll: (to, message, waits, onResponse) => this.#sendPoll(host, to, message, waits, onResponse),
       node: { receive, unreachable },
@@ -119,18 +123,21 @@ class Town {
       if (host === undefined || this.shut.has(`${from.name}→${to}`)) return onResponse("failed");
       if (!waits) return onResponse(host.reversePolling.acceptReply(message) ? undefined : "failed");
       this.waiting++;
-      host.reversePolling.wait(message as Ping, (response) => {
+      const cutMs = this.nowMs + this.proxyMs;
+      const end = host.reversePolling.wait(message as Ping, (response) => {
         this.waiting--;
-        this.later(LINK_MS, () => onResponse(response));
+        const result = this.nowMs < cutMs ? response : (this.failed++, "failed");
+        this.later(LINK_MS, () => onResponse(result));
       });
+      if (cutMs < Infinity) this.later(this.proxyMs, end);
     });
   }
 }
 
 /** Two hosts that have met. `home` can connect to `office`, but not the reverse. */
-function connectedPair() {
+function connectedPair(pingEveryMs?: number) {
   const town = new Town();
-  const [office, home] = [town.addHost("office"), town.addHost("home")];
+  const [office, home] = [town.addHost("office"), town.addHost("home", pingEveryMs)];
   town.shut.add("office→home");
   home.ping("office");
   town.pass(2_000);
@@ -197,6 +204,23 @@ test("an idle poller keeps one request open, for less than a proxy's timeout", (
   t.true(town.made - before <= 80_000 / WAIT_MS + 9, `${town.made - before} visits`);
   t.true(...compared(WAIT_MS, "<", 10_000));
   t.false(...including(office.received, "home is not reached"));
+});
+
+test("with rare pings a poll is held as long, unless a proxy ends it sooner", (t) => {
+  const { town, office, home } = connectedPair(60_000);
+  const pollsIn = (ms: number): number => {
+    const before = town.made;
+    town.pass(ms);
+    return town.made - before;
+  };
+  t.is(pollsIn(630_000), 10);
+  town.proxyMs = 20_000;
+  town.pass(300_000);
+  t.is(town.failed, 2);
+  t.true(...compared(pollsIn(600_000), ">", 30));
+  office.push("home");
+  town.pass(100);
+  t.deepEqual([home.received.at(-1), town.failed], ["push of office", 2]);
 });
 
 test("a poller that stops becomes unreachable, and is reachable again when it resumes", (t) => {

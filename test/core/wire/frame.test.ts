@@ -9,12 +9,12 @@ import { ByteWriter } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { wholeContext } from "../../../lib/core/data/relative-context.ts";
 import { runDeferred } from "../../../lib/core/steps.ts";
-import { decodeFrame, decodeSteps, encodeFrame, encodeSteps, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
+import { decodeFrame, decodeSteps, deflate, encodeFrame, encodeSteps, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
 import { PROTOCOL_VERSION, type Message } from "../../../lib/core/wire/message.ts";
 import { framed } from "../../support/frames.ts";
 import { anyMessage, plain } from "../../support/messages.ts";
 import { holds } from "../../support/property.ts";
-import { propertyOf } from "../../support/explained.ts";
+import { compared, propertyOf } from "../../support/explained.ts";
 
 const KINDS: readonly Message["kind"][] = [
   ...(["ping", "pong", "push", "push-ack", "repair-request", "repair-answer"] as const),
@@ -232,4 +232,23 @@ test("a frame's entries are views of the frame, not copies", (t) => {
   const frame = encodeFrame(push);
   const decoded = decodeFrame(frame);
   t.is<unknown, unknown>(decoded.ok && decoded.message.kind === "push" ? decoded.message.entries[0]!.record.buffer : decoded, frame.buffer);
+});
+
+test("only a repair answer is compressed, and only within the limit of a frame", (t) => {
+  const entries = Array.from({ length: 100 }, (_, at) => ({ key: `key${at}`, record: Buffer.alloc(100, 1), gone: [] }));
+  const context = new Context();
+  const page = { kind: "repair-answer", exchange: 1, entries, covered: context, more: true, namesDeletions: true } as const;
+  const answer = (deflates: boolean): Message => ({ ...page, context: wholeContext(context), extras: { deflates } });
+  const [deflated, whole] = [encodeFrame(answer(true)), encodeFrame(answer(false))];
+  t.true(...compared(10 * deflated.length, "<", whole.length));
+  const decoded = decodeFrame(deflated);
+  t.is(decoded.ok && "entries" in decoded.message && decoded.message.entries.length, 100);
+
+  const push = encodeFrame({ kind: "push", exchange: 1, entries, context, extras: { deflates: true } });
+  t.true(...compared(push.length, ">", 10_000));
+  const wrapped = (bytes: Uint8Array) => Buffer.concat([deflated.subarray(0, 1), deflate(bytes)]);
+  t.regex(problemOf(wrapped(push)), /no repair answer/);
+  t.regex(problemOf(wrapped(deflated)), /no repair answer|wrong magic|checksum/);
+  t.regex(problemOf(wrapped(Buffer.alloc(FRAME_BYTES_MAX + 1))), /hold more than/);
+  t.regex(problemOf(deflated.subarray(0, -5)), /damaged/);
 });
