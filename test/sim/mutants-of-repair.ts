@@ -83,8 +83,8 @@ const repair: readonly Mutant[] = [
   {
     name: "nodes that are both behind wait for each other",
     file: "lib/cluster/repair/puller.ts",
-    find: "waits < BEHIND_MAX;",
-    replace: "waits < 1e9 * BEHIND_MAX;",
+    find: "waits < BEHIND_MAX ||",
+    replace: "waits < 1e9 * BEHIND_MAX ||",
   },
 ];
 

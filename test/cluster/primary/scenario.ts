@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { StopCheck, type StopQuestion } from "../../../lib/cluster/maintenance/stop-check.ts";
 import type { Node } from "../../../lib/cluster/node/node.ts";
-import { entryAt, POINT } from "../../../lib/core/data/layout.ts";
+import { entryAt, HISTORY, POINT } from "../../../lib/core/data/layout.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
@@ -79,6 +79,8 @@ class Player {
         return void Object.assign(first(), { process: undefined, storage: await copyOf(this.#backup!), record: undefined, hasRun: false });
       case "drop-point":
         return first().storage.write([{ key: POINT, value: undefined }]);
+      case "damage-history":
+        return [HISTORY, POINT].forEach((key) => damage(first().storage, key, 2));
       case "forget-writes":
         return this.#acknowledged.clear();
       case "apart":
