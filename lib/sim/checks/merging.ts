@@ -168,6 +168,8 @@ function pastOf(ledger: Ledger, record: WriteRecord): Set<WriteRecord> {
 function checkLimited(world: WorldView): void {
   // Only the writers of concurrent values align their deadlines.
   if (world.plan.faults.some(({ kind }) => kind === "left" || kind === "forgotten")) return;
+  // Its TTL is a year. After that, an increment rightly begins a counter without one.
+  if (world.plan.faults.some((fault) => fault.kind === "leap" && fault.byMs > 365 * 86_400_000)) return;
   const hasTtls = world.plan.operations.some(({ parts }) => parts.some(({ ttlMs }) => ttlMs > 0));
   if (!hasTtls) return;
   const writes = world.ledger.records.filter(({ key, state }) => key === LIMITED_COUNTER && state === "durable");
