@@ -107,3 +107,11 @@ longTest("a node that aligns a deadline replaces all copies of that write", asyn
 longTest("pushes that fill an empty node while it begins its first repair do not make that repair too costly", async (t) => {
   t.is((await simulate(generatePlan(22_634, { primary: true }))).failure, undefined);
 });
+
+longTest("a founder with as many values as the other stays ready", async (t) => {
+  t.is((await simulate(generatePlan(60_029))).failure, undefined);
+});
+
+longTest("a counter's TTL of a year may end in a longer absence", async (t) => {
+  t.is((await simulate(generatePlan(60_222))).failure, undefined);
+});

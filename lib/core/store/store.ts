@@ -225,7 +225,7 @@ export class Store {
     const record = this.#apply(key, before, siblings, [dot]);
     const copies = expiredIn(before, siblings, nowMs);
     this.recentDeletions.add(dot, key, copies);
-    if (!isReplaced) this.touches.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
+    if (!isReplaced) this.touches.onDeleted(key, remove(before, dotsOf(siblings)), nowMs, unseen);
     const gone = [...observed, ...copies.filter((copy) => !includesDot(observed, copy)), dot];
     return { key, before, after: siblings, dot, entry: { key, record, gone } };
   }

@@ -54,9 +54,10 @@ export class TouchState {
     this.#overwritten = new EndedValues(overlay, OVERWRITTEN, max);
   }
 
-  onDeleted(key: EntryKey, deleted: Siblings, nowMs: number): void {
+  /** `namesUnseen`: the client's version token names writes that have not arrived, and one may have given the value a TTL. */
+  onDeleted(key: EntryKey, deleted: Siblings, nowMs: number, namesUnseen = false): void {
     // The TTL may have been removed here, and extended elsewhere.
-    for (const value of deleted) if (hasHadTtl(value) && !isExpired(value, nowMs)) this.#deleted.add(key, value.stamp);
+    for (const value of deleted) if ((namesUnseen || hasHadTtl(value)) && !isExpired(value, nowMs)) this.#deleted.add(key, value.stamp);
   }
 
   /** `observed`: which of the values the write has removed. */

@@ -30,14 +30,23 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
   const firstCopy = ring === undefined ? watchFirstCopy(world, name, replica) : undefined;
   let hasWaited = false;
   let isChecked = false;
+  let isFounder: boolean | undefined;
   const probe = (): void => {
     if (isChecked || world.losses > losses) return;
+    const peers = replica.membership.members().filter(({ isUp, summary }) => isUp && summary !== undefined);
+    // Of two founders, one that has no fewer values stays ready, also when the other has since copied them.
+    if (peers.length > 0)
+      isFounder ??=
+        ring === undefined &&
+        !hadWaited &&
+        replica.store.count > 0 &&
+        peers.every((peer) => peer.wholeness?.isWhole === false && !hasMore(peer, replica.store.count));
     if (claimsNothing()) {
       hasWaited = true;
       return;
     }
     firstCopy?.onClaim();
-    const share = earlier.filter(
+    const share = (isFounder === true && replica.membership.members().filter(({ isUp }) => isUp).length === 1 ? [] : earlier).filter(
       (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(world, replica, record, hadWaited),
     );
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.

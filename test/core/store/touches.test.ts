@@ -305,3 +305,15 @@ test("a node whose clock is behind does not take an expiry for a deletion", asyn
   nodes.converge();
   for (const at of [0, 1, 2]) t.is(nodes.shown(at)?.value, "session");
 });
+
+test("a deletion whose token has seen the first TTL holds, although its node has not", async (t) => {
+  const nodes = await Placement.create(2, "latest");
+  const setTtl = (ttlMs: number) => nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
+  nodes.put(0, "session");
+  nodes.converge();
+  setTtl(30_000);
+  nodes.stores[0]!.remove(KEY, [...nodes.observedDots(0), ...nodes.observedDots(1)], nodes.nowMs);
+  setTtl(60_000);
+  nodes.converge();
+  t.deepEqual([nodes.shown(0), nodes.shown(1)], [undefined, undefined]);
+});
