@@ -21,7 +21,7 @@ const FEW_KEYS = 5_000;
 const INCARNATION_BYTES = 16;
 
 /** The pong of the node with the longer name. Each capability that a node announces adds three bytes. */
-const PONG_BYTES = 185;
+const PONG_BYTES = 188;
 
 test.serial(
   "an ordinary outage: a delta of 200 bytes and 16 for each incarnation, whatever changed; 10 keys take 2 kB with HTTP",
