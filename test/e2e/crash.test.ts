@@ -1,4 +1,5 @@
 /** A peer that never responds, and a peer that dies during a full repair. */
+import { randomBytes } from "node:crypto";
 import test from "ava";
 import { allUp, createProcessCluster, pairs, putAll, sameData, startProcessCluster } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
@@ -34,7 +35,8 @@ test.serial("a peer dies during a full repair: neither side loses data, and the 
   const { nodes, proxies } = await createProcessCluster(t, { count: 2, proxied: true });
   const [full, empty] = nodes as [NodeProcess, NodeProcess];
   await full.start();
-  const entries = pairs("k", 3_000, (i) => `${i} ${"x".repeat(1_000)}`);
+  // Random, because a busy node may take its peer for a distant one, and ask for compressed pages.
+  const entries = pairs("k", 3_000, (i) => `${i} ${randomBytes(750).toString("base64")}`);
   for (let i = 0; i < entries.length; i += 1_000) await putAll(full, entries.slice(i, i + 1_000));
 
   // Let the first page and part of the second through, then hang.
