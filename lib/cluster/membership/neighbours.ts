@@ -82,7 +82,9 @@ export class Neighbourhood {
 
   update(): void {
     const pinged = [...(this.#neighbours?.pinged ?? [])];
-    const isLost = (id: string) => this.#relays.isRemote(id) || this.#membership.findNode({ id, instance: "" })?.status === "dead";
+    // A member without a peer entry is not pinged either: it has been silent for long, or another has its address.
+    const isLost = (id: string) =>
+      this.#relays.isRemote(id) || (this.#membership.findNode({ id, instance: "" })?.status ?? "dead") === "dead";
     this.isDependent = this.isLarge && (this.#relays.isSpoke || 2 * pinged.filter(isLost).length > pinged.length);
     const members = this.isLarge ? this.#membership.members() : [];
     const dependents = members.filter((member) => this.#relays.reportOf(member)?.isDependent === true);

@@ -1,5 +1,6 @@
 /** Stars in virtual time: what their messages cost, and how they change. */
 import test from "ava";
+import { FORGET_AFTER_MS } from "../../../lib/cluster/membership/membership.ts";
 import { suffixOf } from "../../../lib/core/collections/ids.ts";
 import { additionOfRecord } from "../../../lib/core/collections/stream.ts";
 import { starOf } from "../../../lib/sim/generate/star.ts";
@@ -69,6 +70,26 @@ test.serial("restarted spokes of a large star find their hub again", async (t) =
   t.deepEqual(
     cluster.running.map(({ name }) => cluster.countAt(name)),
     cluster.running.map(() => 3 + restarted.length),
+  );
+});
+
+test.serial("new spokes of a large star find their hub again after an outage in which they have dropped all other peers", async (t) => {
+  const names = namesOf(18);
+  const { nodes, nat } = starOf(names, 1);
+  const cluster = new VirtualCluster(nodes, { faults: [nat] });
+  await cluster.start(...names);
+  // They know the members by now, but not yet that the hub reaches them.
+  await cluster.pass(1_600);
+  const heal = cluster.isolate("n1");
+  await cluster.pass(5_000);
+  cluster.world.events.leap(FORGET_AFTER_MS);
+  await cluster.pass(5_000);
+  heal();
+  await cluster.write(["late"], "put", "n1");
+  await cluster.pass(40_000);
+  t.deepEqual(
+    names.filter((name) => cluster.countAt(name) === 0),
+    [],
   );
 });
 
