@@ -42,7 +42,7 @@ const ATTEMPTS_MAX = 3;
  */
 const BEHIND_MAX = 2;
 
-/** A restarted primary builds its sketch sooner than it could send everything. A follower asks this many times, for about half a minute. */
+/** A restarted or refilled peer builds its sketch sooner than it could send everything. It is asked this many times. */
 const SKETCH_WAITS_MAX = 60;
 
 /** Longer than a peer takes to merge the last page. */
@@ -409,7 +409,7 @@ export class Puller {
       const pull = new Pull(this.#store, "delta", this.#options, canWait, this.#sketches, hintOf(summary, this.#store.summary(), doubted));
       pull.acceptsRemovals = acceptsRemovals || mirror !== undefined;
       pull.mirror = mirror;
-      pull.waitsForSketch ||= mirror !== undefined && waits < SKETCH_WAITS_MAX;
+      pull.waitsForSketch ||= (mirror !== undefined || !isUrgent) && waits < SKETCH_WAITS_MAX;
       const mark = this.receipts.awaitedBy(peer);
       this.#session = {
         peer,

@@ -5,6 +5,7 @@ import { summaryOf, type RepairAnswer, type RepairRequest } from "../../../lib/c
 import type { Output, RepairReceipt } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { Puller, type PullerStep } from "../../../lib/cluster/repair/puller.ts";
+import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { lineOf } from "../../../lib/server/observability/log-lines.ts";
 import { at, createRandom, START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf } from "../../support/stores.ts";
@@ -311,6 +312,21 @@ test("a peer that is behind is given time twice, then a full repair follows", as
     ],
   );
   t.is(mine.count, 0);
+});
+
+test("a peer whose sketch is not ready is asked sixty times before a full repair", async (t) => {
+  const bench = await createBench();
+  const { mine, theirs } = bench;
+  for (let i = 0; i < 500; i++) theirs.put(`k${i}`, json("1"), NOW);
+  pullToEnd(mine, theirs);
+  theirs.remove("k1", undefined, NOW);
+  const puller = new Puller(mine, { ...REPLICA_DEFAULTS, jitterMs: 0 }, createRandom(1), () => 1, new Sketches(mine));
+  const results = Array.from({ length: 61 }, (_, round) => {
+    puller.schedule("b", true, at(round));
+    const receipt = runSession({ ...bench, puller }, round);
+    return `${receipt?.result}, ${receipt?.entriesIn} entries`;
+  });
+  t.deepEqual(results, [...Array.from({ length: 60 }, () => "behind, 0 entries"), "joined, 499 entries"]);
 });
 
 test("the next page is requested during a merge, with one request and one continue outstanding", async (t) => {
