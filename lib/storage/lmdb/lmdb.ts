@@ -60,6 +60,17 @@ const KEY_ENCODER = {
   },
 };
 
+/** Copies a value into Node's buffer pool. lmdb's own copy has an ArrayBuffer to itself, which costs more than the search. */
+const VALUE_ENCODER = {
+  encode: (record: Uint8Array): Uint8Array => record,
+  /** lmdb reuses `source`, of which only the first `length` bytes are valid. */
+  decode(source: Uint8Array): Uint8Array {
+    const record = Buffer.allocUnsafe(source.length);
+    record.set(new Uint8Array(source.buffer, source.byteOffset, record.length));
+    return record;
+  },
+};
+
 type Database = RootDatabase<Uint8Array, StorageKey>;
 type Snapshot = ReturnType<Database["useReadTransaction"]>;
 interface Reading {
@@ -126,7 +137,7 @@ function openDatabase(path: string): Database {
     path,
     // Otherwise lmdb treats a folder whose name contains a dot as a file.
     noSubdir: false,
-    encoding: "binary",
+    encoder: VALUE_ENCODER,
     keyEncoder: KEY_ENCODER,
     maxDbs: 1,
     mapSize: MAP_BYTES,
