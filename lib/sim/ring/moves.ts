@@ -42,6 +42,8 @@ interface Filling {
 export class MoveChecks {
   /** The ids that may lose their assignments. */
   readonly mayGo = new Set<string>();
+  /** Each node's last new id. */
+  readonly #renewed = new Map<string, string>();
   /** The numbers of copies that the operator has asked for. */
   readonly askedCopies = new Set<number>();
   /** The partitions that the operator has declared lost. */
@@ -66,6 +68,9 @@ export class MoveChecks {
     const established = peers.map(machineAt).find((peer) => peer !== node && this.#world.disks.get(peer)?.get(TABLE) !== undefined);
     for (const { partition } of ring.copies) if (stores.stateOf(partition) === "filling") this.#beginFilling(node, partition);
     if (stores.isDropping) this.#world.coverage.count("restart-dropping");
+    // A crash may keep a table with the new id, but not the id. No node has it then.
+    const renewed = this.#renewed.get(node);
+    if (renewed !== undefined && renewed !== replica.self.id) this.mayGo.add(renewed);
     const create = stores.create.bind(stores);
     const setState = stores.setState.bind(stores);
     const drop = stores.drop.bind(stores);
@@ -94,12 +99,17 @@ export class MoveChecks {
       const formerId = replica.self.id;
       const outputs = step(input, now);
       // A late ping of a node's earlier process looks like one of a twin, so it may renew its id without a copied folder.
-      if (replica.self.id !== formerId) this.mayGo.add(formerId);
+      if (replica.self.id !== formerId) this.#onRenewed(node, formerId, replica.self.id);
       for (const copy of ring.copies) this.#checkFrozen(node, copy, frozen);
       const absent = ring.table?.removed.find((id) => !this.mayGo.has(id));
       if (absent !== undefined) this.#world.fail("unassigned-for-absence", `${node} has removed a node that has not left`);
       return outputs;
     };
+  }
+
+  #onRenewed(node: string, formerId: string, id: string): void {
+    this.mayGo.add(formerId);
+    this.#renewed.set(node, id);
   }
 
   onSend(holder: string, { extras }: Message): void {
