@@ -54,6 +54,13 @@ for (const mode of [{}, { ring: true }, { primary: true }])
     },
   );
 
+longTest("a write that takes too long to push costs the primary its role, and breaks no guarantee", async (t) => {
+  const { failure, coverage } = await simulate(generatePlan(1798784858157, { primary: "voters" }));
+  t.is(failure, undefined);
+  t.true(...compared(coverage.of("primary-resigned"), ">", 0));
+  t.true(...compared(coverage.of("unknown-outcome"), ">", 0));
+});
+
 test("a node does not spin if a long step runs while a batch waits for returning clients", async (t) => {
   for (const seed of [772, 1350]) t.is((await simulate(generatePlan(seed))).failure, undefined, `seed ${seed}`);
 });

@@ -49,20 +49,13 @@ export function generateVotersPlan(seed: number, limits: Limits, generateBase: (
   const failures = Array.from({ length: faults.length === 0 ? 1 : 3 }, () => generateFailuresOf(WAYS, prng, base.endMs, failoverMs)).flat();
   const others = base.faults.flatMap((fault) => (fault.kind === "failure" ? [] : refusingAtTimes(fault, prng)));
   // Without one history, a cut push confirms half a transaction.
-  const pushEntriesMax = kind === "upgraded" || kind === "converted" ? 8_192 : pushLimitOf(prng.fork("pushes"), base);
+  const pushEntriesMax = kind === "upgraded" || kind === "converted" ? 8_192 : prng.fork("pushes").pick([2, 3, 5, 8, 8_192]);
   const storage = isFree ? storageFaultsOf(prng.fork("storage"), base) : { faults: [], limits: {} };
   const primary = { ...base.primary!, pushEntriesMax, limits: storage.limits, voters: [{ names, fromMs: 0 }] };
   const plan = { ...base, faults: [...others, ...failures, ...storage.faults], primary };
   const varied =
     kind === "plain" || kind === "follower" ? plan : kind === "replaced" ? withReplacement(plan, prng) : withChange(plan, prng, kind);
   return { ...varied, faults: varied.faults.toSorted((a, b) => a.atMs - b.atMs) };
-}
-
-/** A primary rightly resigns if one write takes three failover times to push. Plans with single failures allow no such error. */
-function pushLimitOf(prng: Prng, { primary, operations, settings }: Plan): number {
-  const largest = primary!.hasSingleFailures ? Math.max(0, ...operations.map(({ parts }) => parts.length)) : 0;
-  const needed = Math.ceil((largest * (settings.linkMs + settings.diskMs)) / (2 * primary!.failoverMs));
-  return Math.max(prng.pick([2, 3, 5, 8, 8_192]), needed);
 }
 
 function storageFaultsOf(prng: Prng, { endMs, primary }: Plan): { readonly faults: PlannedFailure[]; readonly limits: VoterLimits } {

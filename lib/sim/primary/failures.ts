@@ -92,7 +92,7 @@ export class Failures {
     if (event.kind !== "primary-changed" || !event.primary.isSelf) return;
     this.#world.coverage.count(event.why);
     // The claims of one term can cross on a slow link. The lower one may win first, and then gives way.
-    if (this.#isSingle && (this.#keeper ?? machine) !== machine && event.primary.term !== this.#wonTerm)
+    if (this.#isSingle && (this.#keeper ?? machine) !== machine && event.primary.term !== this.#wonTerm && !this.#isOverloaded())
       this.#world.fail("needless-takeover", `${machine.name} takes the role from ${this.#keeper?.name}, which has not failed`);
     if (this.#isSingle && !machine.disk.knewAllUntilNow(this.#shown))
       this.#world.fail("acknowledged-lost", `${machine.name} begins to serve without a write that a client knows of`);
@@ -103,8 +103,21 @@ export class Failures {
 
   onUnknownOutcome(machine: Machine, term: number): void {
     this.#world.coverage.count("unknown-outcome");
-    if (this.#isSingle && machine !== this.#paused && !this.#lostTerms.has(term))
+    if (this.#isSingle && machine !== this.#paused && !this.#lostTerms.has(term) && !this.#isOverloaded())
       this.#world.fail("needless-error", `${machine.name} does not know an outcome`);
+  }
+
+  /**
+   * Whether a write is on its way whose pushes take several failover times. The primary may resign then, with unknown outcomes. The other
+   * checks still demand that the write is stored whole or not at all, and that nothing acknowledged is lost.
+   */
+  #isOverloaded(): boolean {
+    const { events, plan } = this.#world;
+    const { pushEntriesMax = Infinity, failoverMs } = plan.primary!;
+    return plan.operations.some(({ atMs, parts }) => {
+      const pushesMs = (parts.length / pushEntriesMax) * (plan.settings.linkMs + plan.settings.diskMs);
+      return pushesMs > 2 * failoverMs && atMs <= events.nowMs && events.nowMs <= atMs + 2 * pushesMs;
+    });
   }
 
   #isWhole(primary: Machine): boolean {
