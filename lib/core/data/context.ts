@@ -178,8 +178,8 @@ export class Context {
    */
   *partsOutside(other: Context, rangesMax: number): Generator<Context, void> {
     let part = new Context();
+    let pieces = 0;
     for (const [incarnation, mine] of this.#writers) {
-      let pieces = 0;
       for (const piece of mine.outside(other.#of(incarnation))) {
         for (let ranges = unpack(piece), at = 0; at < ranges.length;) {
           if (part.#rangeCount >= rangesMax) part = yield* renewed(part);

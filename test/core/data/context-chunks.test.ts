@@ -9,6 +9,7 @@ import type { StorageChange } from "../../../lib/core/ports.ts";
 import { ContextRows, loadContext } from "../../../lib/core/rows/context-rows.ts";
 import { hashOfContext } from "../../../lib/core/data/context-hash.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { compared } from "../../support/explained.ts";
 import { holds, holdsAsync } from "../../support/property.ts";
 
 const WRITERS = ["aaaaaaaa", "bbbbbbbb"];
@@ -179,4 +180,15 @@ test("on both sides of a frame's limit, the hash depends on the set and not on i
   other.add(here!);
   other.subtract(Context.of([there!, { incarnation: WRITERS[0]!, counter: 2 * RANGES_MAX + 9 }]));
   t.is(hashOf(other), before);
+});
+
+test("a long comparison is cut into parts, also if each writer has only a few chunks", (t) => {
+  const writers = Array.from({ length: 100 }, (_, at) => String(at).padStart(8, "w"));
+  // Built twice, because shared chunks are not compared.
+  const [mine, theirs] = [new Context(), new Context()];
+  for (const context of [mine, theirs])
+    for (const writer of writers) for (let counter = 2; counter <= 4_000; counter += 2) context.addRange(writer, counter, counter);
+  const parts = [...mine.partsOutside(theirs, 1_024)];
+  t.true(...compared(parts.length, ">=", 6));
+  t.true(parts.every(({ isEmpty }) => isEmpty));
 });
