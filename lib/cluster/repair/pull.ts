@@ -134,6 +134,11 @@ export class Pull {
     return this.#last?.answer.extras?.mark;
   }
 
+  /** Pages wait to be merged, and more will follow. */
+  get isMerging(): boolean {
+    return this.#pages[0]?.answer.more === true;
+  }
+
   /** True if there is local work to do. The caller should then call `advance`. */
   get isBusy(): boolean {
     return this.hasLastPage || this.#pages.length > 0 || this.#requests.dotPages?.isBusy === true;

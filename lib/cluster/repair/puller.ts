@@ -155,6 +155,10 @@ export class Puller {
     return this.#session?.peer;
   }
 
+  get isMerging(): boolean {
+    return this.#session?.pull.isMerging === true;
+  }
+
   progress({ monotonicMs, wallMs }: Now): RepairProgress | undefined {
     if (this.#session === undefined) return undefined;
     const { peer, pull, startedMs, peerCount } = this.#session;

@@ -222,7 +222,8 @@ export class Copy {
     const isRepairing = activePeer !== undefined;
     const sweep = () => this.#sweeper.step(this.#time.forRemoving(now), isRepairing || this.#sketchBuilder.isWanted);
     const swept = this.comparer.step(now) ?? (this.isFrozen ? undefined : sweep());
-    const other = swept ?? this.#sketchBuilder.step(isRepairing);
+    // A catch-up replaces the rows that the sketch is built from, so it goes first.
+    const other = swept ?? (this.puller.isMerging ? undefined : this.#sketchBuilder.step(isRepairing));
     return other ?? this.#repairs.afterPull(activePeer ?? "", this.puller.onContinue(now), now);
   }
 

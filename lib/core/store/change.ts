@@ -82,5 +82,5 @@ export interface ScrubFix {
 /** Called synchronously for every value that is added or removed. */
 export type DotListener = (dot: Dot, live: boolean, key: EntryKey) => void;
 
-/** Like DotListener, but also receives the sibling (undefined if it was lost). Slower, because it forces values to be decoded. */
-export type SiblingListener = (dot: Dot, live: boolean, key: EntryKey, sibling: Sibling | undefined) => void;
+/** Like DotListener. `read` decodes the sibling, and is undefined if that was lost. */
+export type SiblingListener = (dot: Dot, live: boolean, key: EntryKey, read: (() => Sibling) | undefined) => void;

@@ -85,7 +85,7 @@ export class LiveSet {
     this.#overlay.set(indexAt(dot.incarnation, dot.counter), key);
     this.#tally.add(dot, digest);
     for (const listener of this.#dotListeners) listener(dot, true, key);
-    for (const listener of this.#siblingListeners) listener(dot, true, key, arrival.after[0]);
+    for (const listener of this.#siblingListeners) listener(dot, true, key, () => arrival.after[0]!);
     if (old === undefined) this.#countNew(key);
   }
 
@@ -94,7 +94,7 @@ export class LiveSet {
     this.#tally.subtractStored(dot, record, digestAt);
     this.#overlay.set(indexAt(dot.incarnation, dot.counter), undefined);
     for (const listener of this.#dotListeners) listener(dot, false, key);
-    for (const listener of this.#siblingListeners) listener(dot, false, key, decodeSiblings(record)[0]);
+    for (const listener of this.#siblingListeners) listener(dot, false, key, () => decodeSiblings(record)[0]!);
     this.recentRemovals.addStored(old, key, by);
   }
 
@@ -119,7 +119,7 @@ export class LiveSet {
     this.#overlay.set(indexAt(dot.incarnation, dot.counter), row);
     if (expiresAtMs !== 0) this.#overlay.set(sweepAt(sibling, this.#ownName), row);
     for (const listener of this.#dotListeners) listener(dot, live, key);
-    for (const listener of this.#siblingListeners) listener(dot, live, key, sibling);
+    for (const listener of this.#siblingListeners) listener(dot, live, key, () => sibling);
   }
 }
 

@@ -94,7 +94,7 @@ export class Scrub {
       (key) => this.#onDamagedIndex(key),
     );
     this.#segments = [this.#entries, this.#index, ...this.#others()];
-    this.#stopListening = store.listenToSiblings((dot, live, key, sibling) => this.#onChange(dot, live, key, sibling));
+    this.#stopListening = store.listenToSiblings((dot, live, key, read) => this.#onChange(dot, live, key, read));
   }
 
   /** Runs the whole scrub synchronously. */
@@ -265,7 +265,7 @@ export class Scrub {
     if (this.#evidence.damagedEntries.has(key) || !holdsSeveral(this.#store.reader, key)) this.#evidence.several.add(key);
   }
 
-  #onChange(dot: Dot, live: boolean, key: EntryKey, sibling: Sibling | undefined): void {
+  #onChange(dot: Dot, live: boolean, key: EntryKey, read: (() => Sibling) | undefined): void {
     this.#countKeys();
     const { unindexed, unswept, tally } = this.#evidence;
     const id = dotKey(dot.incarnation, dot.counter);
@@ -273,11 +273,11 @@ export class Scrub {
       unindexed.delete(id);
       unswept.delete(id);
     }
-    if (sibling === undefined) return;
+    if (read === undefined) return;
     if (this.#isPast(this.#entries, entryAt(key))) {
       this.#keysBefore = this.#store.keyCount;
-      if (live) tally.add(sibling.dot, sibling.digest);
-      else tally.subtract(dot, sibling.digest);
+      if (live) tally.add(dot, read().digest);
+      else tally.subtract(dot, read().digest);
     }
     if (this.#isPast(this.#index, INDEX + id)) this.#countIndex(dot, live ? 1 : -1);
   }

@@ -98,7 +98,7 @@ export class StoreObserver {
       if (damaged !== undefined) this.#live.add(dotAtEnd(damaged));
       from = next;
     }
-    store.listenToSiblings((dot, live, key, sibling) => this.#onDot(dot, live, key, sibling));
+    store.listenToSiblings((dot, live, key, read) => this.#onDot(dot, live, key, read?.()));
     this.#intercept(store);
   }
 

@@ -94,7 +94,7 @@ test("both paths produce identical outcomes, rows, notifications and recent remo
       for (const { store } of [fast, general]) store.merge(past, NOTHING_SEEN, NOW);
       const calls = [fast, general].map(({ store }) => {
         const seen: unknown[] = [];
-        store.listenToSiblings((...args) => seen.push([...args, store.keyCount]));
+        store.listenToSiblings((dot, live, key, read) => seen.push([dot, live, key, read?.(), store.keyCount]));
         return seen;
       });
       for (const { writer, key, what, reachesOther, reachesFollowers, withContext, isRepair } of steps) {
