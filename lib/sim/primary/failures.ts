@@ -19,6 +19,9 @@ const AIM_MS = 1_000;
 /** What a takeover may take beyond the failover time, on a fast network. */
 const TAKEOVER_MS = 2_000;
 
+/** How long a primary that wakes up may take to store the claim of its successor. */
+const YIELD_MS = 1_000;
+
 export class Failures {
   readonly #world: World;
   readonly #machines: ReadonlyMap<string, Machine>;
@@ -35,6 +38,8 @@ export class Failures {
   /** The terms that such a primary has lost. Their requests may end only after the next failure has begun. */
   readonly #lostTerms = new Set<number>();
   #pausedTerm = 0;
+  /** Such a node may have stored its successor's writes, but not its claim. It cannot rule out a split then. */
+  readonly #failedAsItYielded = new Set<string>();
   #changes = 0;
   /** The writes that clients were told of, or have read. */
   readonly #shown = new Context();
@@ -75,6 +80,7 @@ export class Failures {
     if (failure.how === "cut-off" && this.#isSingle && machines.length === 2) return;
     this.#world.log(() => `failure: ${failure.how} of ${victim.name} for ${failure.forMs} ms`);
     coverage.count(`${failure.how}-of-${isAtPrimary ? "primary" : "follower"}` as Covered);
+    if (victim === this.#paused && !isAtPrimary && events.nowMs < this.#untilMs + YIELD_MS) this.#failedAsItYielded.add(victim.name);
     this.#untilMs = events.nowMs + failure.forMs + 1;
     this.#keeper = isAtPrimary ? undefined : primary;
     this.#wonTerm = undefined;
@@ -88,7 +94,8 @@ export class Failures {
   onEvent(machine: Machine, event: PrimaryEvent): void {
     if (event.kind === "primary-split") this.#world.coverage.count("two-primaries");
     if (event.kind === "primary-alone") this.#world.coverage.count("alone");
-    if (event.kind === "primary-split" && this.#isSingle) this.#world.fail("two-primaries", `${machine.name} reports a split`);
+    if (event.kind === "primary-split" && this.#isSingle && !this.#failedAsItYielded.has(event.split.yielded))
+      this.#world.fail("two-primaries", `${machine.name} reports a split`);
     if (event.kind !== "primary-changed" || !event.primary.isSelf) return;
     this.#world.coverage.count(event.why);
     // The claims of one term can cross on a slow link. The lower one may win first, and then gives way.
