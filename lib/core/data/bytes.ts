@@ -222,6 +222,13 @@ export function copyBytes(source: Uint8Array, from: number, to: number, target: 
   return at + to - from;
 }
 
+/** A copy to keep for long. Any other small Buffer keeps a whole slab of Node's pool alive, which has up to 64 KiB. */
+export function keptCopyOf(bytes: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafeSlow(bytes.length);
+  copy.set(bytes);
+  return copy;
+}
+
 /** The size of a varint below 2^32. */
 export function varintBytes(value: number): number {
   return value < 0x80 ? 1 : 1 + varintBytes(value >>> 7);

@@ -5,7 +5,7 @@
  * Without listeners, the cost is one comparison per peer message or forwarded write. Recording starts with the first listener
  * and continues for a minute after the last one, so that a client can resume after a broken connection.
  */
-import { createEventLog, renderEvent, type EventLog } from "../../api/http/exchange/event-log.ts";
+import { bytesOfEvent, createEventLog, renderEvent, type EventLog } from "../../api/http/exchange/event-log.ts";
 import type { NodeEvent, NodeEvents } from "../../api/http/v1/node-events.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import { storeHash } from "../../core/data/digest.ts";
@@ -73,7 +73,7 @@ export function createObserver(deps: ObserverDeps): Observer {
   const add = (name: string, fields: object, keys?: object): void => {
     const about = { ...timesNow(clock), ...fields };
     log.add((id, number) => {
-      const bytesOf = (data: object): Uint8Array => Buffer.from(renderEvent(id, name, JSON.stringify(data)), "utf8");
+      const bytesOf = (data: object): Uint8Array => bytesOfEvent(renderEvent(id, name, JSON.stringify(data)));
       return { number, bytes: bytesOf(about), withKeys: keys === undefined ? undefined : bytesOf({ ...about, ...keys }) };
     });
   };

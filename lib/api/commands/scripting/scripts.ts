@@ -1,5 +1,6 @@
 /** A node's scripting state: the script cache and the two Lua threads. */
 import { hash } from "node:crypto";
+import { keptCopyOf } from "../../../core/data/bytes.ts";
 import type { KeyAccess } from "../../../core/transactions/draft.ts";
 import { CommandError } from "../reply.ts";
 import type { Values } from "../values.ts";
@@ -76,7 +77,7 @@ export class Scripts {
     const { source, writes } = readShebang(bytes.toString("latin1"));
     const code = (await thread.run(["compile"], source, budget)) as string | { readonly err: string };
     if (typeof code !== "string") throw new CommandError(code.err);
-    const script = { sha1, code, text: Buffer.from(bytes), writes, isQuick: false };
+    const script = { sha1, code, text: keptCopyOf(bytes), writes, isQuick: false };
     if (!this.#cache.has(sha1)) this.#add(script);
     return script;
   }

@@ -5,6 +5,7 @@
  * An event id consists of a random epoch and a sequence number, because another node or run sees the same events in another order.
  */
 import { randomBytes } from "node:crypto";
+import { keptCopyOf } from "../../../core/data/bytes.ts";
 
 export interface LoggedEvent {
   readonly number: number;
@@ -39,14 +40,17 @@ export interface EventLogLimits {
 export function createEventLog<E extends LoggedEvent>({ eventsMax, bytesMax }: EventLogLimits): WritableEventLog<E> {
   const epoch = randomBytes(6).toString("hex");
   const listeners = new Set<(event: E) => void>();
-  /** A queue. Evicted entries before `head` are removed from time to time. */
+  /** A queue. The empty slots before `head` are removed from time to time. */
   let ring: E[] = [];
   let head = 0;
   let bytesKept = 0;
   let last = 0;
 
   const evictOldest = (): void => {
-    while (ring.length - head > eventsMax || bytesKept > bytesMax) bytesKept -= ring[head++]!.bytes.length;
+    while (ring.length - head > eventsMax || bytesKept > bytesMax) {
+      bytesKept -= ring[head]!.bytes.length;
+      ring[head++] = undefined as never;
+    }
     if (head > eventsMax) {
       ring = ring.slice(head);
       head = 0;
@@ -86,6 +90,11 @@ export function createEventLog<E extends LoggedEvent>({ eventsMax, bytesMax }: E
       head = bytesKept = 0;
     },
   };
+}
+
+/** The bytes of an event for the log. */
+export function bytesOfEvent(text: string): Uint8Array {
+  return keptCopyOf(Buffer.from(text, "utf8"));
 }
 
 /** Formats a server-sent event. Each line of the data gets its own `data:` field, and the reader joins them again. */

@@ -4,7 +4,7 @@ import type { KvEvent } from "../../../core/interface/kv.ts";
 import type { Outage } from "../../../core/interface/remote.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { KeyType, Values } from "../../commands/values.ts";
-import { createEventLog, renderEvent, type EventLog, type EventLogLimits, type LoggedEvent } from "../exchange/event-log.ts";
+import { bytesOfEvent, createEventLog, renderEvent, type EventLog, type EventLogLimits, type LoggedEvent } from "../exchange/event-log.ts";
 import { etagOf } from "./conditions.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
 
@@ -51,7 +51,7 @@ export interface FeedDeps extends Pick<Values, "typeOf"> {
 export function createFeed({ keyspace, typeOf, scope }: FeedDeps, limits: FeedLimits = FEED_LIMITS): Feed {
   const log = createEventLog<FeedEvent>(limits);
   const add = (concerns: FeedEvent["concerns"], text: (id: string) => string, type?: KeyType): void =>
-    log.add((id, number) => ({ number, concerns, type, bytes: Buffer.from(text(id), "utf8") }));
+    log.add((id, number) => ({ number, concerns, type, bytes: bytesOfEvent(text(id)) }));
   let started: Promise<void> | undefined;
   let outage: Outage | undefined;
   keyspace.watch(scope, {
