@@ -154,7 +154,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "renewed-id",
     name: "the checks let no node replace the id that it has given up",
     file: "lib/sim/ring/moves.ts",
-    find: "if (replica.self.id !== formerId) this.mayGo.add(formerId);",
+    find: "if (replica.self.id !== formerId) this.#onRenewed(node, formerId, replica.self.id);",
     replace: "",
   },
   {
