@@ -74,8 +74,12 @@ function createQueue(socket: Socket): Set<Outgoing> {
     if (queue.size >= QUEUED_MAX) socket.pause();
   });
   socket.once("close", () => {
-    // Node emits no "close" on a response that never got the socket, so it would keep its memory budget forever.
-    for (const outgoing of queue) if (outgoing.socket === null) outgoing.destroy().emit("close");
+    const unsent = [...queue].filter((outgoing) => outgoing.socket === null);
+    for (const outgoing of unsent) outgoing.destroy();
+    // Older versions of Node emit no "close" on a response that never got the socket, so it would keep its memory budget forever.
+    process.nextTick(() => {
+      for (const outgoing of unsent) if (queue.has(outgoing)) outgoing.emit("close");
+    });
   });
   return queue;
 }
