@@ -1,5 +1,4 @@
 /** Runs the repair benchmark on a small workload: every system must converge, and the benchmark must detect wrong contents. */
-import { existsSync } from "node:fs";
 import test from "ava";
 import { differenceOf, runCell, SYSTEMS, type CellResult } from "./repair/cell.ts";
 import { createWorkload, SHAPES } from "./repair/workload.ts";
@@ -7,8 +6,9 @@ import { compared } from "../support/explained.ts";
 
 const SMALL = { keys: 200, changes: 10, seed: 1 };
 
-// The other systems are tested too once `npm run bench` has installed them.
-const installed = SYSTEMS.filter((system) => system.startsWith("Concord") || existsSync("test/bench/node_modules"));
+// After `npm run bench`, `npx ava` tests the other systems too. A bundled test cannot find their packages.
+const [probe] = await Promise.allSettled([import("./repair/tinybase.ts")]);
+const installed = SYSTEMS.filter((system) => system.startsWith("Concord") || probe.status === "fulfilled");
 
 for (const system of installed) {
   test(`${system}: deletions on both sides replicate and are not undone`, async (t) => {

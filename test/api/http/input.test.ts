@@ -251,7 +251,7 @@ test("a Transfer-Encoding other than chunked, even an empty one, is rejected and
     const head = `POST /v1/kv/n/increment HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nTransfer-Encoding: ${encoding}\r\n\r\n`;
     const { text } = await sendRaw(url, `${head}8\r\n{"by":7}\r\n0\r\n\r\n`);
     t.regex(text, /^HTTP\/1\.1 400 /, JSON.stringify(encoding));
-    t.is(text.match(/HTTP\/1\.1/g)!.length, 1, text);
+    t.is(text.match(/HTTP\/1\.1 \d{3} /g)!.length, 1, text);
   }
   t.is(kv.get("n"), undefined);
 });
