@@ -41,6 +41,20 @@ test("a value that is a small part of a page does not keep the page in memory", 
     { key: "large", value: page.subarray(1000) },
   ]);
   t.deepEqual(storage.get("small"), page.subarray(100, 200));
-  t.true(...compared(storage.get("small")!.buffer.byteLength, "<=", Buffer.poolSize));
+  t.true(...compared(storage.get("small")!.buffer.byteLength, "<=", 8_192));
   t.is(storage.get("large")!.buffer, page.buffer, "what is most of it is held as it was given");
+});
+
+test("small values do not keep Node's buffer pool in memory, with what else was allocated there", async (t) => {
+  const storage = createMemoryStorage();
+  const keys = Array.from({ length: 200 }, (_, at) => `k${at}`);
+  for (const key of keys) {
+    await storage.write([{ key, value: Buffer.from(key) }]);
+    Buffer.allocUnsafe(4_000);
+  }
+  t.deepEqual(
+    keys.map((key) => Buffer.from(storage.get(key)!).toString()),
+    keys,
+  );
+  t.true(...compared(new Set(keys.map((key) => storage.get(key)!.buffer)).size, "<=", 20));
 });

@@ -8,6 +8,7 @@
  * the same contract tests, including damage, run on both storages.
  */
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import { keptCopyOf } from "../../core/data/bytes.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Storage, StorageBatch, StorageKey, StoragePage } from "../../core/ports.ts";
 import { createKeyOrder, type KeyPage } from "./key-order.ts";
@@ -103,10 +104,19 @@ export function createMemoryStorage({ bytesMax = Number.POSITIVE_INFINITY }: Mem
   };
 }
 
-/** Copies a value that is a small view of a large buffer, which it would otherwise keep alive. Buffers up to `Buffer.poolSize` are tolerated. */
+/** Small values share slabs only with each other. In Node's pool, each could keep 64 KiB of requests alive. */
+const SLAB_BYTES = 8_192;
+let slabRest = Buffer.alloc(0);
+
+/** Copies a value that is a small view of a large buffer, which it would otherwise keep alive. */
 function aloneInMemory(value: Uint8Array): Uint8Array {
-  const wholeBytes = value.buffer.byteLength;
-  return wholeBytes !== Buffer.poolSize && wholeBytes > 2 * value.length ? Buffer.from(value) : value;
+  if (value.buffer.byteLength <= 2 * value.length) return value;
+  if (value.length > SLAB_BYTES / 8) return keptCopyOf(value);
+  if (slabRest.length < value.length) slabRest = Buffer.allocUnsafeSlow(SLAB_BYTES);
+  const copy = slabRest.subarray(0, value.length);
+  slabRest = slabRest.subarray(value.length);
+  copy.set(value);
+  return copy;
 }
 
 function wholeValue(key: StorageKey, value: Uint8Array | undefined): Uint8Array | undefined {
