@@ -6,9 +6,16 @@ import { compared } from "../support/explained.ts";
 
 const SMALL = { keys: 200, changes: 10, seed: 1 };
 
-// After `npm run bench`, `npx ava` tests the other systems too. A bundled test cannot find their packages.
-const [probe] = await Promise.allSettled([import("./repair/tinybase.ts")]);
-const installed = SYSTEMS.filter((system) => system.startsWith("Concord") || probe.status === "fulfilled");
+/** After `npm run bench`, `npx ava` tests the other systems too. A bundled test cannot find their packages. */
+function hasOtherSystems(): boolean {
+  try {
+    return import.meta.resolve("tinybase") !== "";
+  } catch {
+    return false;
+  }
+}
+
+const installed = SYSTEMS.filter((system) => system.startsWith("Concord") || hasOtherSystems());
 
 for (const system of installed) {
   test(`${system}: deletions on both sides replicate and are not undone`, async (t) => {
