@@ -12,6 +12,14 @@ test("a hash with a TTL and a list keep their members through the faults", async
   for (const plan of plans) t.is((await simulate(plan)).failure, undefined, `seed ${plan.seed}`);
 });
 
+test("new seeds play expiring collections both in stars and in full meshes", (t) => {
+  const plans = Array.from({ length: 20 }, (_, at) => generatePlan(1_798_000_000_000 + at)).filter(hasExpiringCollections);
+  t.deepEqual(
+    plans.map(({ hubs }) => (hubs === undefined ? "mesh" : "star")),
+    ["star", "mesh"],
+  );
+});
+
 longTest("a capped stream keeps its records and its last id through the faults, also on a ring", async (t) => {
   const plans = [...[2_013, 2_033, 2_053, 2_073].map((seed) => generatePlan(seed)), generatePlan(2_013, { ring: true })];
   t.true(...everyOf(plans, hasStreamRecords));

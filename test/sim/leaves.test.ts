@@ -12,6 +12,13 @@ longTest("nodes leave for good, return, leave together and give up, and nothing 
     t.true(coverage.of(name) > 0, name);
 });
 
+test("nodes leave in one plan of twenty, also in a campaign of new seeds", (t) => {
+  for (const from of [100, 1_798_000_000_000]) {
+    const plans = Array.from({ length: 60 }, (_, at) => generatePlan(from + at));
+    t.is(plans.filter(({ faults }) => faults.some(({ kind }) => kind === "leave")).length, 3, `from ${from}`);
+  }
+});
+
 test.serial("a node that leaves before the cluster has an id does not generate one, and is accepted when it returns", async (t) => {
   t.is((await simulate(generatePlan(79, { faults: ["leave", "reorder"] }))).failure, undefined);
 });

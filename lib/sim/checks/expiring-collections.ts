@@ -46,9 +46,9 @@ export function holdersOf(world: World, machines: readonly Machine[], key: Entry
 const HASH = "members/session";
 const LIST = "members/queue";
 
-/** One seed in twenty, among those that no test pins. */
+/** One seed in twenty. From 3,000 on those are stars (generate/star.ts), so another one in forty covers the full mesh. */
 export function hasExpiringCollections({ seed }: Plan): boolean {
-  return seed >= 1_000 && seed % 20 === 6;
+  return (seed >= 1_000 && seed % 20 === 6) || (seed >= 3_000 && seed % 40 === 10);
 }
 
 export function isOfExpiringCollection(key: EntryKey): boolean {

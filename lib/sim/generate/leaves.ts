@@ -11,7 +11,8 @@ interface Scene {
 
 /** One seed in twenty. Chosen by remainder rather than randomly, so that it is easy to see which pinned seeds have leaves. */
 export function hasLeaves(seed: number): boolean {
-  return seed % 20 === 14;
+  // From 3,000 on, the remainder 14 belongs to long absences, which choose their own faults.
+  return seed % 20 === (seed < 3_000 ? 14 : 8);
 }
 
 export function generateLeaves(prng: Prng, { names, endMs, operations, faults }: Scene): PlannedFault[] {
