@@ -81,8 +81,16 @@ longTest("a voter rejoins after damage to both its history's id and its context"
   t.is((await simulate(generatePlan(1_798_776_998_027, { primary: "voters" }))).failure, undefined);
 });
 
-longTest("a plan with single failures lets a large write cross a slow link in time", async (t) => {
-  t.is((await simulate(generatePlan(1_798_784_858_157, { primary: "voters" }))).failure, undefined);
+longTest("a primary that crashes as it yields may warn of a split, and loses nothing", async (t) => {
+  const { failure, coverage } = await simulate(generatePlan(1_798_825_311_475, { primary: true }));
+  t.is(failure, undefined);
+  t.true(...compared(coverage.of("two-primaries"), ">", 0));
+});
+
+longTest("a ring may remove a twin's new id that a crash has lost", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(1_798_824_949_355, { ring: true }), { transcript: true });
+  t.is(failure, undefined);
+  t.true(...someOf(transcript, (line) => line.includes("id-renewed")));
 });
 
 longTest("a refusal between two merging groups ends without the operator", async (t) => {
