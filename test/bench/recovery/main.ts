@@ -34,7 +34,7 @@ const HEADS = [
   "system",
   "case",
   "time",
-  "bytes",
+  "last repair",
   "its CPU",
   "source's CPU",
   "its writes",

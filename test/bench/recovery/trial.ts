@@ -31,7 +31,7 @@ interface Usage {
 
 export interface Figures {
   readonly tookMs: number;
-  /** What the repair has sent and received. */
+  /** What the last repair has sent and received. With voters, that may be a small one after the catch-up. */
   readonly repairBytes: number | undefined;
   /** What the recovering server has written to disk. */
   readonly writtenBytes: number;
