@@ -9,7 +9,7 @@ import { PINGS } from "../support/wire-tap.ts";
 import { healTogether } from "../support/wire-many.ts";
 import { Wire, type Counted } from "../support/wire.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
-import { including } from "../support/explained.ts";
+import { compared, including } from "../support/explained.ts";
 
 /** Enough for several pages. */
 const KEYS = 10_000;
@@ -56,6 +56,17 @@ test.serial(
     }
   },
 );
+
+test.serial("the receipt of a compressed repair counts the bytes that crossed, in one page and in several", async (t) => {
+  const wire = await Wire.create(t, 100, { Node: InProcessNode });
+  wire.toStays.proxy.begin({ kind: "delay", delayMs: 120 });
+  for (const keys of [10, 600, KEYS]) {
+    const counted = await wire.outage(() => wire.write(0, keys));
+    t.like(counted.receipt, { kind: "delta", result: "joined", entriesIn: keys });
+    t.true(...compared(counted.repair.entryBytes, "<", 50 * keys));
+    checkReceipt(counted, t.is.bind(t));
+  }
+});
 
 /** Checks that the receipt matches the measured traffic. */
 function checkReceipt({ receipt, repair }: Counted, is: (actual: unknown, expected: unknown, message: string) => void): void {

@@ -1,6 +1,6 @@
 /** A tap for the proxy that parses the traffic between nodes, and splits its bytes into HTTP headers, protocol overhead and entries. */
 import { atOnce } from "../../lib/core/steps.ts";
-import { decodeEntriesSteps, decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
+import { decodeEntriesSteps, decodeFrame, encodeFrame, inflate } from "../../lib/core/wire/frame.ts";
 import type { Message } from "../../lib/core/wire/message.ts";
 import { PART_HEAD_BYTES, readPartHead } from "../../lib/core/wire/pages.ts";
 import type { Tap } from "./proxy.ts";
@@ -13,6 +13,8 @@ export interface WireMessage {
   readonly protocolBytes: number;
   readonly entryBytes: number;
   readonly entries: number;
+  /** It answers a request for compression. */
+  readonly deflates?: boolean;
 }
 
 /** Appends each message to `messages`. */
@@ -30,6 +32,8 @@ class HttpReader {
   #waiting = Buffer.alloc(0);
   /** The chunked body that is being read. */
   #open: { parts: Buffer; headerBytes: number } | undefined;
+  /** Whether its pages are compressed, which its first frame says. */
+  #deflates: boolean | undefined;
 
   constructor(onCrossing: (crossing: WireMessage) => void) {
     this.#onCrossing = onCrossing;
@@ -67,20 +71,22 @@ class HttpReader {
       const partEnd = PART_HEAD_BYTES + bytes;
       if (open.parts.length < partEnd) break;
       const part = open.parts.subarray(PART_HEAD_BYTES, partEnd);
-      this.#onCrossing(isPage ? pageCrossingOf(open.headerBytes, part) : partCrossingOf(open.headerBytes, part));
+      const crossing = isPage ? pageCrossingOf(open.headerBytes, part, this.#deflates) : partCrossingOf(open.headerBytes, part);
+      this.#deflates ??= crossing.deflates;
+      this.#onCrossing(crossing);
       open.parts = open.parts.subarray(partEnd);
       open.headerBytes = 0;
     }
     if (length > 0) return true;
     this.#onCrossing({ kind: "repair-answer", headerBytes: open.headerBytes, protocolBytes: 0, entryBytes: 0, entries: 0 });
-    this.#open = undefined;
+    this.#open = this.#deflates = undefined;
     return true;
   }
 }
 
 /** The whole page counts as entries, including its length and checksum. */
-function pageCrossingOf(headerBytes: number, page: Buffer): WireMessage {
-  const entries = atOnce(decodeEntriesSteps(page));
+function pageCrossingOf(headerBytes: number, page: Buffer, isDeflated = false): WireMessage {
+  const entries = atOnce(decodeEntriesSteps(isDeflated ? inflate(page) : page));
   const entryBytes = PART_HEAD_BYTES + page.length;
   return { kind: "repair-answer", headerBytes, protocolBytes: 0, entryBytes, entries: entries.length };
 }
@@ -99,7 +105,8 @@ function crossingOf(headerBytes: number, body: Buffer): WireMessage {
   const { message } = decoded;
   const entries = "entries" in message ? message.entries.length : 0;
   const protocolBytes = "entries" in message ? encodeFrame({ ...message, entries: [] }).length : body.length;
-  return { kind: message.kind, headerBytes, protocolBytes, entryBytes: body.length - protocolBytes, entries };
+  const deflates = message.extras?.deflates === true;
+  return { kind: message.kind, headerBytes, protocolBytes, entryBytes: body.length - protocolBytes, entries, deflates };
 }
 
 export interface Sums {

@@ -14,6 +14,9 @@ export type PullFigures = Pick<
 /** Placeholder for the size calculation: the fields that peer-pings.ts adds to each request, which have a fixed length. */
 const SENDER_PLACEHOLDER = { id: "\0".repeat(8), to: "\0".repeat(8), storesStreams: true, storesGroups: true };
 
+/** The field that it adds to ask for compression. The answer shows whether it did. */
+const DEFLATES_BYTES = 3;
+
 export class PullCounts {
   requests = 0;
   differences = 0;
@@ -35,12 +38,14 @@ export class PullCounts {
   }
 
   onAnswer(answer: RepairAnswer): void {
-    const { part, entries } = answer;
-    // For a streamed page that holds only entries, the checksum is counted as entry bytes.
-    const entryBytes = part?.is === "page" ? part.bytes : entriesBytes(entries);
+    const { part, deflatedBytes, extras } = answer;
+    const entryBytes = entryBytesOf(answer);
     this.entryBytesIn += entryBytes;
-    this.bytesIn += part?.bytes ?? entryBytes + encodeFrame({ ...answer, entries: [] }).length;
-    if (part === undefined || part.is === "first") return;
+    this.bytesIn += part?.bytes ?? deflatedBytes ?? entryBytes + overheadOf(answer);
+    if (part === undefined || part.is === "first") {
+      if (extras?.deflates === true) this.bytesOut += DEFLATES_BYTES;
+      return;
+    }
     // The page was streamed, so the request for it was never sent.
     this.requests--;
     this.bytesOut -= this.#requestBytes;
@@ -61,6 +66,18 @@ export class PullCounts {
     this.differences += differences;
     this.peerLacks = peerLacks;
   }
+}
+
+/** What the entries took on the wire. For a streamed page, which holds only entries, that includes the checksum. */
+function entryBytesOf(answer: RepairAnswer): number {
+  const { part, entries, deflatedBytes } = answer;
+  if (part?.is === "page") return part.bytes;
+  if (deflatedBytes === undefined || entries.length === 0) return entriesBytes(entries);
+  return Math.max(0, deflatedBytes - overheadOf(answer));
+}
+
+function overheadOf(answer: RepairAnswer): number {
+  return encodeFrame({ ...answer, entries: [] }).length;
 }
 
 /** The figures of a repair that sent no request. */

@@ -13,7 +13,16 @@ import { ConcordError } from "../errors.ts";
 import { atOnce, isNewStep, type Steps } from "../steps.ts";
 import { encodedEntries, readEntries, writeEntry } from "./frame-parts.ts";
 import { readExtras, writeExtras } from "./extras.ts";
-import { EXTRAS_VERSION, MESSAGES, PROTOCOL_VERSION, rowOf, type Message, type MessageName, type WireEntry } from "./message.ts";
+import {
+  EXTRAS_VERSION,
+  MESSAGES,
+  PROTOCOL_VERSION,
+  rowOf,
+  type Message,
+  type MessageName,
+  type RepairAnswer,
+  type WireEntry,
+} from "./message.ts";
 
 export { entriesBytes } from "./frame-parts.ts";
 
@@ -111,7 +120,8 @@ export function* decodeSteps(frame: Uint8Array): Steps<Decoded> {
     if (frame[0] !== DEFLATED_MAGIC) return { ok: true, message: yield* readFrame(frame) };
     const inflated = inflate(frame.subarray(1));
     if (claimedKind(inflated) !== "repair-answer") throw malformed("a compressed frame that is no repair answer");
-    return { ok: true, message: yield* readFrame(inflated) };
+    const answer = (yield* readFrame(inflated)) as RepairAnswer;
+    return { ok: true, message: { ...answer, deflatedBytes: frame.length } };
   } catch (error) {
     if (error instanceof ConcordError) return { ok: false, problem: error.message };
     throw error;

@@ -115,6 +115,8 @@ export interface RepairAnswer extends WithExtras {
   readonly found?: SketchFound | undefined;
   /** For a part of a streamed response (pages.ts): its role and size. Added by the transport; not sent. */
   readonly part?: { readonly is: "first" | "page" | "frame" | "last"; readonly bytes: number };
+  /** The size of its frame, if that was compressed. Added by the decoder; not sent. */
+  readonly deflatedBytes?: number;
 }
 
 /** Requests a peer's entry for one key. */
