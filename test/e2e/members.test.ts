@@ -66,6 +66,9 @@ async function withFixedPeers(t: ExecutionContext) {
   const restart = async (node: NodeProcess): Promise<string[]> => {
     await node.end("SIGTERM");
     await node.start();
+    // It calls itself localhost, so its own entry in --peers is a member until its ping there has returned.
+    const hasFoundItself = async () => (await node.status())?.peers.every(({ address }) => address !== node.url);
+    await waitFor("the node to recognise its own address", hasFoundItself, { nodes: [node] });
     return (await rowsOf(node)).map((row) => row.split(" ")[0]!);
   };
   return { peers, start, shows, restart };
