@@ -7,8 +7,8 @@ import type { Server } from "../servers.ts";
 /** The unit of /proc/PID/stat. */
 const TICK_US = 10_000;
 
-/** After a burst of writes, a node truncates its WAL within 40 s. Node.js 24 shrinks its heap 100 s after the last major collection. */
-export const REST_MS = 150_000;
+/** Longer than a node takes to end a burst of writes and truncate its WAL. */
+export const REST_MS = 40_000;
 
 const QUIET_MS = 200;
 const QUIET_POLLS_MAX = 25;
