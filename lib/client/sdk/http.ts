@@ -111,7 +111,9 @@ function toReadableError(
   if (error instanceof ClientError) return error;
   const { code = "", errors } = error;
   const tlsReason = TLS_REASONS[code];
-  if (tlsReason !== undefined && hadHandshake) return new TypeError("the connection broke after its TLS handshake");
+  // Versions of OpenSSL have different codes for a broken record.
+  const isTlsError = tlsReason !== undefined || code.startsWith("ERR_SSL_");
+  if (isTlsError && hadHandshake) return new TypeError("the connection broke after its TLS handshake");
   const syscall = tlsReason === undefined ? error.syscall : "connect";
   return Object.assign(new Error(tlsReason ?? REASONS[code] ?? (error.message || code)), { code, syscall, errors });
 }
