@@ -41,6 +41,9 @@ const IDLE_MS = 60_000;
 /** For the worker's JavaScript: parsing, and the copies of messages. */
 const HEAP_MB_MAX = 256;
 
+/** For its compiled JavaScript. Node.js 24 would reserve 512 MiB per thread, which counts against `ulimit -d`. */
+const CODE_MB_MAX = 64;
+
 export class LuaThread {
   /** The worker for the next job. */
   #instance: Instance | undefined;
@@ -224,7 +227,7 @@ class Instance {
 
 function startWorker(workerData: SharedArrayBuffer): Worker {
   // The flags of an embedding program, such as --input-type or --import, are not meant for this thread.
-  const options = { workerData, execArgv: [], resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX } };
+  const options = { workerData, execArgv: [], resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX, codeRangeSizeMb: CODE_MB_MAX } };
   if (import.meta.url.endsWith(".js"))
     return new Worker(new URL("./worker.js", import.meta.url), { ...options, execArgv: ["--enable-source-maps"] });
   // Run from the sources: tsx does not register itself in worker threads on Node 20.
