@@ -100,8 +100,11 @@ longTest("a refusal between two merging groups ends without the operator", async
   t.false(...someOf(transcript, (line) => line.includes("the operator restarts")));
 });
 
-longTest("simulated damage leaves a voter one row that names its history", async (t) => {
-  t.is((await simulate(generatePlan(1_798_787_435_035, { primary: "voters" }))).failure, undefined);
+longTest("a voter that has lost the name of its history asks for the operator, and counts again with an empty folder", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(1_798_787_435_035, { primary: "voters" }), { transcript: true });
+  t.is(failure, undefined);
+  t.true(...someOf(transcript, (line) => /n1 reports refused .* holds writes from outside/.test(line)));
+  t.true(...someOf(transcript, (line) => line.includes("the operator empties the folder of n1")));
 });
 
 longTest("the fuller of two new nodes stays ready when the disk that it had waited for is gone", async (t) => {

@@ -26,6 +26,8 @@ export class Damage {
   readonly #lost = new Map<EntryKey, Lost>();
   /** Whether this disk has ever been damaged. */
   happened = false;
+  /** Both rows that name a voter's history were unreadable at once, since the disk was last emptied. */
+  hasLostHistory = false;
 
   /** Number of records that are currently unreadable. */
   get size(): number {
@@ -33,13 +35,12 @@ export class Damage {
   }
 
   hit(key: StorageKey, value: Uint8Array): void {
-    // Only these two rows name a voter's history. Without both, it rightly keeps its own writes and waits for the operator.
-    if ((key === HISTORY && this.#records.has(POINT)) || (key === POINT && this.#records.has(HISTORY))) return;
     this.happened = true;
     if (isEntry(key) && !this.#records.has(key)) {
       this.#lost.set(key.slice(prefixBytesOf(key) + ENTRY.length), { dots: dotsOf(decodeSiblings(value)), isGivenUp: false });
     }
     this.#records.add(key);
+    this.hasLostHistory ||= this.#records.has(HISTORY) && this.#records.has(POINT);
   }
 
   /** Throws DamagedRecordError for a damaged record, like a real storage. */

@@ -228,6 +228,7 @@ export class Disk {
 
   empty(): void {
     this.#replace(new Map());
+    this.damage.hasLostHistory = false;
   }
 
   /** Drops entries but keeps the index and context rows that refer to them. Returns the number dropped. */

@@ -36,6 +36,7 @@ export class Faults {
     this.#network = network;
     this.#machines = machines;
     world.onMoved = (node) => this.#onMoved(node);
+    world.onHistoryLost = (node) => this.#onHistoryLost(node);
   }
 
   perform(fault: Exclude<PlannedFault, PlannedFailure>): void {
@@ -196,6 +197,16 @@ export class Faults {
         machine.crash();
         machine.start();
       }
+    });
+  }
+
+  /** The voter cannot know that its extra writes were never acknowledged, so it keeps them. After the faults, the operator does as it asks. */
+  #onHistoryLost(node: string): void {
+    const world = this.#world;
+    world.events.at(Math.max(world.events.nowMs, world.plan.endMs) + 1, () => {
+      if (!world.disks.get(node)!.damage.hasLostHistory || !world.mayLoseData(node)) return;
+      world.log(() => `the operator empties the folder of ${node}`);
+      this.perform({ kind: "restart", atMs: world.events.nowMs, node, downMs: FAST_MS, disk: "empty" });
     });
   }
 

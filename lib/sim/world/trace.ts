@@ -40,6 +40,7 @@ export function traceEvent(world: World, machine: Reporter, view: Observer, even
       return world.onForeignPeer(`${name} treats ${event.peer} as a member of another cluster: ${event.why}`, [name, event.peer]);
     case "refused":
       if (event.reason === "no-room" && (mayLackRoom(world.plan) || world.disks.get(name)?.refusedBytes === 1)) return;
+      if (disk.damage.hasLostHistory && event.why.includes("empty its folder")) return world.onHistoryLost?.(name);
       return world.fail("peer-refused", `${name} rejected a message from ${event.peer}: ${event.why}`);
     case "repair-started":
       countsAtStart.set(machine, machine.store?.count ?? 0);
