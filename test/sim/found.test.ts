@@ -93,6 +93,10 @@ longTest("a ring may remove a twin's new id that a crash has lost", async (t) =>
   t.true(...someOf(transcript, (line) => line.includes("id-renewed")));
 });
 
+longTest("a holder without a table reaches a wiped first node before that founds a ring", async (t) => {
+  t.is((await simulate(generatePlan(1_798_847_768_970, { ring: true }))).failure, undefined);
+});
+
 longTest("a refusal between two merging groups ends without the operator", async (t) => {
   const { failure, transcript } = await simulate(generatePlan(1_798_787_072_700, { primary: true }), { transcript: true });
   t.is(failure, undefined);

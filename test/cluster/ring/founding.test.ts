@@ -3,6 +3,7 @@ import test from "ava";
 import fc from "fast-check";
 import { compareLayouts } from "../../../lib/cluster/ring/layout.ts";
 import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
+import { TABLE } from "../../../lib/core/partitions/partition-rows.ts";
 import { holds } from "../../support/property.ts";
 import { joining, keys, listing, VirtualRing } from "./virtual-ring.ts";
 
@@ -70,6 +71,29 @@ test("a wiped first node without peers hears from its ring before it founds anot
   await cluster.settle();
   t.is(cluster.world.coverage.of("founded"), PARTITIONS);
 });
+
+// A holder of all partitions makes a new table at once, and any other waits without one.
+for (const [share, names] of [
+  ["all", ["n2"]],
+  ["some", ["n2", "n3"]],
+] as const)
+  test(`it also hears from holders of ${share} partitions whose tables are damaged`, async (t) => {
+    const cluster = new VirtualRing(joining(names.length + 1));
+    await cluster.start("n1", ...names);
+    await cluster.settle();
+    await cluster.write(keys(12));
+    cluster.wipe("n1");
+    for (const holder of cluster.running) {
+      holder.crash();
+      holder.disk.damage.hit(TABLE, holder.disk.get(TABLE)!);
+    }
+    await cluster.start(...names);
+    await cluster.pass(2_000);
+    for (const holder of cluster.running) holder.unreachable("n1", "connection refused");
+    await cluster.start("n1");
+    await cluster.settle();
+    t.is(cluster.world.coverage.of("founded"), PARTITIONS);
+  });
 
 test("if it is cut off, its own ring gives way later, and the writes of both survive", async (t) => {
   const cluster = new VirtualRing(joining(3));

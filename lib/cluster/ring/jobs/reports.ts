@@ -67,11 +67,13 @@ export class Reports {
 
   /** A holder that refuses connections is pinged each second, so that a wiped node learns of the ring before it founds one. */
   pingAbsent(now: Now): Output[] {
-    const { node, layout, editor } = this.#deps;
+    const { node, stores, layout, editor } = this.#deps;
     const { table } = layout;
-    if (table === undefined || node.members.hasLeft) return [];
-    const absent = node.membership.members().filter(({ id, isUp, ping }) => !isUp && ping === undefined && hasNode(table, id));
-    const targets = [...absent.map(({ id, route }) => ({ id, address: route })), ...editor.unknown(table)];
+    if ((table === undefined && stores.held().length === 0) || node.members.hasLeft) return [];
+    // After damage to the table, only the member list names the holders.
+    const mayHold = (id: string) => node.members.stateOf(id) === "here" || (table !== undefined && hasNode(table, id));
+    const absent = node.membership.members().filter(({ id, isUp, ping }) => !isUp && ping === undefined && mayHold(id));
+    const targets = [...absent.map(({ id, route }) => ({ id, address: route })), ...(table ? editor.unknown(table) : [])];
     return targets.flatMap(({ id, address }) => node.pings.onDiscovered({ id, address, name: "", instance: "", isNotified: true }, now));
   }
 
