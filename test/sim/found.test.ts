@@ -97,6 +97,10 @@ longTest("a holder without a table reaches a wiped first node before that founds
   t.is((await simulate(generatePlan(1_798_847_768_970, { ring: true }))).failure, undefined);
 });
 
+longTest("a follower whose backlog was dropped takes over without half a transaction", async (t) => {
+  t.is((await simulate(generatePlan(1_798_850_668_619, { primary: true }))).failure, undefined);
+});
+
 longTest("a refusal between two merging groups ends without the operator", async (t) => {
   const { failure, transcript } = await simulate(generatePlan(1_798_787_072_700, { primary: true }), { transcript: true });
   t.is(failure, undefined);

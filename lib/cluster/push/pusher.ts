@@ -292,7 +292,9 @@ export class Pusher {
     for (const [peer, stream] of this.#streams) {
       const keys = position - stream.acknowledged;
       if (keys < this.#options.pushKeysMax) continue;
-      stream.skipTo(position, this.#lastChange);
+      // The write under way stays whole, unless it alone fills the queue.
+      const { writeStart = position } = change;
+      stream.skipTo(writeStart > stream.acknowledged ? writeStart : position, this.#lastChange);
       outputs.push({ type: "event", event: { kind: "push-dropped", peer, keys } });
       this.#trim();
     }

@@ -37,7 +37,7 @@ async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}): Prom
     write(ticket, keys, copies, elapsedMs = 0) {
       const [from, outputs] = [pusher.position, [] as Output[]];
       const changes = keys.map((key) => store.put(key, json(`${ticket}`), at(elapsedMs).wallMs));
-      for (const { key, entry } of changes) pusher.add(key, entry.gone, outputs);
+      for (const { key, entry } of changes) pusher.add(key, entry.gone, outputs, from);
       const dots = changes.map(({ dot }) => dot);
       const settled = pusher.replyOrWait(ticket, dots, copies, from, at(elapsedMs));
       return settled === undefined ? outputs : [...outputs, settled];
@@ -337,6 +337,24 @@ test("an overflowing queue is dropped with an event, and its clients wait until 
   const [push] = pushes(pusher.flush(at(0)));
   t.deepEqual(settled(pusher.onAck("b", ack(push!.exchange), at(1))), ["2 ok 2"]);
   t.deepEqual(settled(pusher.onTick(at(copiesTimeoutMs))), ["1 too-few-copies 1"]);
+});
+
+test("a queue that overflows within a write keeps all of that write, unless it alone is too large", async (t) => {
+  for (const [keys, pushed, replies] of [
+    [["l", "m", "n"], ["l", "m", "n"], ["2 ok 2"]],
+    [["l", "m", "n", "o"], ["o"], []],
+  ] as const) {
+    const { pusher, peers, write } = await createBench({ pushKeysMax: 3 });
+    pusher.onPeerDown(peers.pop()!.address);
+    write(1, ["k"], 2);
+    write(2, [...keys], 2);
+    const [push] = pushes(pusher.flush(at(0)));
+    t.deepEqual(
+      push!.entries.map(({ key }) => key),
+      pushed,
+    );
+    t.deepEqual(settled(pusher.onAck("b", ack(push!.exchange), at(1))), replies);
+  }
 });
 
 test("the queue of a peer that goes down is discarded, and late acknowledgements are ignored", async (t) => {
