@@ -183,7 +183,8 @@ export type PlannedFault =
       readonly kind: "flip-bits";
       readonly atMs: number;
       readonly node: string;
-      readonly records: number;
+      /** How many random records, or the storage keys of chosen ones. */
+      readonly records: number | readonly string[];
       readonly scrubAfterMs: number;
     }
   /** The data directory is copied, to be restored later. */

@@ -1,6 +1,7 @@
 /** The plans of found/ pass. Each has a planted bug that undoes its fix, so `npm run sim:mutants` notices when a plan goes stale. */
 import { readdirSync } from "node:fs";
 import test from "ava";
+import { HISTORY, POINT } from "../../lib/core/data/layout.ts";
 import { generatePlan, generateYoungPlan, type PlanLimits } from "../../lib/sim/generate/generate.ts";
 import type { Plan } from "../../lib/sim/plan.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
@@ -109,10 +110,19 @@ longTest("a refusal between two merging groups ends without the operator", async
 });
 
 longTest("a voter that has lost the name of its history asks for the operator, and counts again with an empty folder", async (t) => {
-  const { failure, transcript } = await simulate(generatePlan(1_798_787_435_035, { primary: "voters" }), { transcript: true });
+  const plan = generatePlan(1_798_787_435_035, { primary: "voters" });
+  t.is((await simulate(plan)).failure, undefined);
+  // Random damage rarely takes both rows, so these faults aim at them, on a primary with unconfirmed writes.
+  const faults = [
+    { kind: "cut", shape: "cut-one-way", atMs: 17_000, untilMs: 20_000, links: ["n1", "n2"].map((to) => ["n3", to] as const) },
+    { kind: "restart", atMs: 20_000, node: "n3", downMs: 5_000, disk: "kept" },
+    { kind: "flip-bits", atMs: 20_500, node: "n3", records: [HISTORY, POINT], scrubAfterMs: 1 },
+  ] as const;
+  const primary = { ...plan.primary!, olderUntilMs: 0 };
+  const { failure, transcript } = await simulate({ ...plan, primary, faults }, { transcript: true });
   t.is(failure, undefined);
-  t.true(...someOf(transcript, (line) => /n1 reports refused .* holds writes from outside/.test(line)));
-  t.true(...someOf(transcript, (line) => line.includes("the operator empties the folder of n1")));
+  t.true(...someOf(transcript, (line) => /n3 reports refused .* holds writes from outside/.test(line)));
+  t.true(...someOf(transcript, (line) => line.includes("the operator empties the folder of n3")));
 });
 
 longTest("the fuller of two new nodes stays ready when the disk that it had waited for is gone", async (t) => {

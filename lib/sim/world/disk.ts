@@ -240,15 +240,15 @@ export class Disk {
   }
 
   /** Damages some records. Returns how many. */
-  flipBits(records: number, chosen: (count: number) => number): number {
+  flipBits(records: number | readonly StorageKey[], chosen: (count: number) => number): number {
     // The simulated node gets its mode from the plan, and never reads that row again.
     const keys = this.#keys.filter((key) => key !== MODE);
-    const count = Math.min(records, keys.length);
-    for (let i = 0; i < count; i++) {
-      const key = keys[chosen(keys.length)]!;
-      this.damage.hit(key, this.#rows.get(key)!);
-    }
-    return count;
+    const hit =
+      typeof records === "number"
+        ? Array.from({ length: Math.min(records, keys.length) }, () => keys[chosen(keys.length)]!)
+        : records.filter((key) => this.#rows.has(key));
+    for (const key of hit) this.damage.hit(key, this.#rows.get(key)!);
+    return hit.length;
   }
 
   /** Syncs a file beside the storage. A crash may come before or after `apply`. */

@@ -233,7 +233,7 @@ export class Faults {
     });
   }
 
-  #flipBits(machine: Machine, records: number, scrubAfterMs: number): void {
+  #flipBits(machine: Machine, records: number | readonly string[], scrubAfterMs: number): void {
     if (machine.flipBits(records) === 0) return;
     this.#world.coverage.count("flip-bits");
     this.#world.events.after(scrubAfterMs, () => machine.scrub());

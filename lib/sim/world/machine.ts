@@ -268,7 +268,7 @@ export class Machine implements Receiver {
     this.#world.log(() => `the folder of ${this.name} is ${fate === "copy" ? "the old copy" : fate} now`);
   }
 
-  flipBits(records: number): number {
+  flipBits(records: number | readonly string[]): number {
     if (!this.#world.mayLoseData(this.name)) return 0;
     this.#hitWhileOpening = true;
     this.#world.onLoss();
