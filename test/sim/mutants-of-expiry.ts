@@ -45,11 +45,4 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     find: "return after.length > 0 ? [] : expiredCopies(",
     replace: "return after.length >= 0 ? [] : expiredCopies(",
   },
-  {
-    name: "a repair names the removal of an expired copy apart from its first deadline",
-    file: "lib/cluster/repair/answer-page.ts",
-    find: "this.#store.recentDeletions.withCompanions(dot, key)",
-    replace: "[dot]",
-    primary: true,
-  },
 ];

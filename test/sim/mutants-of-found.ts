@@ -283,6 +283,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: " && !member.isSource",
     replace: "",
   },
+  {
+    plan: "copy-expires-unseen",
+    name: "a repair names the removal of an expired copy apart from its first deadline",
+    file: "lib/cluster/repair/answer-page.ts",
+    find: "this.#store.recentDeletions.withCompanions(dot, key)",
+    replace: "[dot]",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));
