@@ -1,8 +1,10 @@
 /** Members are discovered, remembered and forgotten. */
+import { rename } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { forget, members } from "../../cmd/commands/members.ts";
 import { readMembersFile } from "../../lib/server/members-file.ts";
+import { NODE_ID_FILE } from "../../lib/storage/node-id.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
@@ -108,4 +110,16 @@ test("an address in --peers stays away after a restart, if it was forgotten with
   }
   t.deepEqual(await restart(one), ["one", "two"]);
   for (const node of [one, two]) await shows(node, "one up,two up");
+});
+
+test("the node on a copied folder meets its original again, if it saved its members but not its new id", async (t) => {
+  const { start, shows } = await withFixedPeers(t);
+  const [original, copy] = await Promise.all([start("one", 0), start("two", 1)]);
+  for (const node of [original, copy]) await shows(node, " down,one up,two up");
+  for (const node of [original, copy]) await node.end("SIGTERM");
+  // The copy has the original's id again, and this time the original takes a new one.
+  await rename(join(original.options.folder!, NODE_ID_FILE), join(copy.options.folder!, NODE_ID_FILE));
+  const nodes = await Promise.all([start("one", 0), start("two", 1)]);
+  for (const node of nodes) await shows(node, " down,one up,two up");
+  for (const { url } of nodes) t.true((await fetch(`${url}/v1/kv/k?w=2`, { method: "PUT", body: "1" })).ok);
 });

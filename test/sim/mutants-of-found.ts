@@ -290,6 +290,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "this.#store.recentDeletions.withCompanions(dot, key)",
     replace: "[dot]",
   },
+  {
+    plan: "new-id-not-saved",
+    name: "a saved member may have this node's own id",
+    file: "lib/cluster/membership/member-list.ts",
+    find: "if (row.id !== own().id) ",
+    replace: "",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

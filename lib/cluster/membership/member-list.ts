@@ -44,7 +44,8 @@ export class MemberList {
     this.#own = own;
     this.#hasJoined = hasJoined;
     this.#version = Math.max(1, Math.floor(wallMs));
-    for (const row of saved) this.#rows.set(row.id, row);
+    // The node on a copied folder may have saved its original's row, and crashed before it saved its new id.
+    for (const row of saved) if (row.id !== own().id) this.#rows.set(row.id, row);
   }
 
   /** Equal on nodes that have the same members. */
