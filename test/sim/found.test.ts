@@ -144,3 +144,7 @@ longTest("a founder with as many values as the other stays ready", async (t) => 
 longTest("a counter's TTL of a year may end in a longer absence", async (t) => {
   t.is((await simulate(generatePlan(60_222))).failure, undefined);
 });
+
+longTest("a hub does not collect the old ids of spokes that return empty within a second", async (t) => {
+  t.is((await simulate(generatePlan(1_798_855_960_966))).failure, undefined);
+});

@@ -106,7 +106,7 @@ export class Poller {
     if (!this.#unanswered.delete(reply.exchange)) return undefined;
     if (reply.kind !== "pong") return reply;
     this.#pingedMs = -Infinity;
-    return { ...reply, exchange: this.#lastPing };
+    return { ...reply, exchange: this.#lastPing, isPolled: true };
   }
 
   /** The queued messages that have not timed out. */

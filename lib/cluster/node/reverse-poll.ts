@@ -21,6 +21,7 @@ import type { MemberView } from "../../core/interface/status.ts";
 import { entriesBytes } from "../../core/wire/frame.ts";
 import { arrivalMsMax, HOLD_MS_MAX } from "../../core/wire/slow-links.ts";
 import { WAIT_MS, type Transport } from "../../core/wire/transport.ts";
+import { isOtherSpoke } from "../membership/wrong-node.ts";
 import type { Replica } from "../replica/replica.ts";
 import { Poller, type Answer } from "./poller.ts";
 
@@ -205,14 +206,15 @@ export class ReversePolling implements Transport {
    * The local name of a poller, usually the address that it advertises. Several laptops, and this node too, may advertise
    * http://localhost:8001. In that case a suffix makes the name unique.
    */
-  #nameOf({ address, instance, extras }: Ping): string {
+  #nameOf({ address, name, instance, extras }: Ping): string {
     const own = `${address}#${Buffer.from(extras?.id ?? instance, "latin1")
       .toString("hex")
       .slice(0, 8)}`;
     // A suffixed name lasts only while a member has it as a route. Otherwise the node would never send anything to this poller.
     if (address === this.#deps.address || this.#deps.membership.find(own) !== undefined) return own;
     const member = this.#deps.membership.find(address);
-    const there = this.#pollerAt(address) ?? (member?.isUp === true ? member : undefined);
+    const isKept = member !== undefined && (member.isUp || isOtherSpoke({ address, name }, member));
+    const there = this.#pollerAt(address) ?? (isKept ? member : undefined);
     const isFree = there === undefined || there.instance === instance || (there.id !== "" && there.id === extras?.id);
     return isFree ? address : own;
   }

@@ -22,7 +22,7 @@ import { MemberList } from "../membership/member-list.ts";
 import { RefusedNodes, type RefusedNode } from "../membership/refusals.ts";
 import { Relays } from "../membership/relays.ts";
 import { adoptAbilities, changesIn, restoreMembers, restoreSupport, rowToSave } from "../membership/restore.ts";
-import { hasReplaced } from "../membership/wrong-node.ts";
+import { hasReplaced, isInPlaceOf } from "../membership/wrong-node.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
 
 export interface MemberExchangeOptions {
@@ -247,7 +247,7 @@ export class MemberExchange implements GossipView {
     const at = addressOf(from);
     const sinceMs = pong.instance === self.instance ? -Infinity : (membership.findNode({ id, instance: "" })?.identifiedMs ?? Infinity);
     for (const row of this.#memberList.saved) {
-      if (row.id === id || row.belongs !== "here" || (row.id !== pinged?.id && row.addresses[0] !== at)) continue;
+      if (row.id === id || row.belongs !== "here" || !isInPlaceOf(row, from, pong, membership)) continue;
       const answer = { at, advertised: pong.address, hasCoexisted: sinceMs <= this.#liveness.lastSeenMs(row.id) };
       // A member that has only moved will refute this.
       if (hasReplaced(answer, row)) this.#memberList.forget(row.id, "replaced", now.wallMs);
