@@ -9,16 +9,18 @@ import { hasAnswered, memberOfRow } from "./relays.ts";
 
 /** `contactMs`: see contacts.ts. */
 export function rowToSave(membership: Membership, saved: SavedMember, contactMs: number | undefined): SavedMember {
-  const { contactMs: _contact, isDormant: _dormant, ...row } = saved;
+  const { contactMs: _contact, isDormant: wasDormant, ...row } = saved;
   const member = membership.findNode({ id: row.id, instance: "" });
   // A peer that has pinged this node but not answered it yet is known only by its address.
   const isPinged = member !== undefined || row.addresses.some((address) => membership.find(address)?.id === "");
+  // A node that has just made contact may not be a peer yet.
+  const isSilent = contactMs !== undefined || wasDormant === true;
   const { storesMembers, storesStreams, storesGroups } = member ?? {};
   return {
     ...row,
     ...(storesMembers !== undefined && { storesMembers, storesStreams, storesGroups }),
     ...(contactMs !== undefined && { contactMs }),
-    ...(row.belongs === "here" && !row.hasJoined && !isPinged && { isDormant: true }),
+    ...(row.belongs === "here" && !row.hasJoined && !isPinged && isSilent && { isDormant: true }),
   };
 }
 
