@@ -49,13 +49,15 @@ export class Reports {
   }
 
   receive(ping: Ping, member: ClusterMember, now: Now): Output[] {
-    const { node, layout, peers, repairs, announcer } = this.#deps;
+    const { node, layout, peers, copies, repairs, announcer } = this.#deps;
     const report = ping.extras?.ring;
     if (ping.kind === "ping" && ping.extras === undefined) return [];
     this.#reconciler.schedule();
     const why = this.#whyOtherLayout(report);
     const outputs = node.members.noteLayout(member, ping, why);
     const isFirst = !this.#reconciler.live.some((peer) => peer.instance === ping.instance);
+    // A new process has confirmed nothing, also for the partitions that are not compared below.
+    if (isFirst) for (const { pusher } of copies.all) pusher.onCompared(member, false);
     if (why !== undefined) peers.remove(member);
     const peer = why === undefined ? peers.receive(member, ping, report!) : undefined;
     if (peer === undefined) return outputs;
