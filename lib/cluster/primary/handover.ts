@@ -13,18 +13,21 @@ export class Handover {
   /** The process for which this node has resigned. */
   successor = NOBODY;
   readonly #deadlineMs: number;
+  /** A voter that has just returned abstains for a moment, so a named one gets until this time to accept. */
+  readonly #declinesFromMs: number;
 
   /** The successor has one failover time to catch up, and one to wait for a silent peer. */
   constructor(to: ElectionPeer | undefined, failoverMs: number, nowMs: number) {
     this.to = to;
     this.#deadlineMs = nowMs + 2 * failoverMs;
+    this.#declinesFromMs = nowMs + (to?.voter === undefined ? 0 : failoverMs);
   }
 
   /** Returns the replies once the handover has ended. `primary`: the node that serves now, if this node knows one. */
   review(primary: ElectionPeer | "self" | undefined, peers: readonly ElectionPeer[], nowMs: number): Output[] | undefined {
     const { to } = this;
     const isAble = (peer: ElectionPeer): boolean =>
-      !peer.isAbsent(nowMs) && !(peer.isReached(nowMs) && peer.state.priority === PRIORITY.never);
+      !peer.isAbsent(nowMs) && !(peer.isReached(nowMs) && peer.state.priority === PRIORITY.never && nowMs >= this.#declinesFromMs);
     if (primary !== undefined && primary !== "self")
       return this.#end(to === undefined || to === primary ? undefined : `${primary.member.name} has taken the role instead`);
     if (!(to === undefined ? peers : [to]).some(isAble)) return this.#end(`${to?.member.name ?? "every other member"} is down or stopping`);
