@@ -148,3 +148,15 @@ longTest("a counter's TTL of a year may end in a longer absence", async (t) => {
 longTest("a hub does not collect the old ids of spokes that return empty within a second", async (t) => {
   t.is((await simulate(generatePlan(1_798_855_960_966))).failure, undefined);
 });
+
+longTest("a node without --peers contacts the member that had pinged it just before its crash", async (t) => {
+  t.is((await simulate(generatePlan(1_798_859_781_505))).failure, undefined);
+});
+
+longTest("on a ring, a peer's new process does not inherit the confirmations of the last one", async (t) => {
+  t.is((await simulate(generatePlan(1_798_860_521_210, { ring: "zones" }))).failure, undefined);
+});
+
+longTest("a voter that has just woken from a stall can be handed the role", async (t) => {
+  t.is((await simulate(generatePlan(1_798_860_270_061, { primary: "voters" }))).failure, undefined);
+});
