@@ -50,7 +50,7 @@ export interface ReversePollingDeps {
   /** True keeps this node from polling. `sideOf` still reports the peers that it cannot reach. */
   readonly neverPolls?: boolean;
   readonly node: PollingNode;
-  readonly membership: Pick<Replica["membership"], "find">;
+  readonly membership: Pick<Replica["membership"], "find" | "findNode">;
   readonly clock: Clock;
   readonly later: (afterMs: number, run: () => void) => void;
 }
@@ -207,9 +207,10 @@ export class ReversePolling implements Transport {
    * http://localhost:8001. In that case a suffix makes the name unique.
    */
   #nameOf({ address, name, instance, extras }: Ping): string {
-    const own = `${address}#${Buffer.from(extras?.id ?? instance, "latin1")
-      .toString("hex")
-      .slice(0, 8)}`;
+    const suffix = Buffer.from(extras?.id ?? instance, "latin1").toString("hex", 0, 4);
+    // A node on a copied folder keeps the suffix of the id that it has given up.
+    const routes = this.#deps.membership.findNode({ id: extras?.id ?? "", instance })?.routes;
+    const own = routes?.find((route) => route.startsWith(`${address}#`)) ?? `${address}#${suffix}`;
     // A suffixed name lasts only while a member has it as a route. Otherwise the node would never send anything to this poller.
     if (address === this.#deps.address || this.#deps.membership.find(own) !== undefined) return own;
     const member = this.#deps.membership.find(address);

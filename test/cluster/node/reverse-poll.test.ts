@@ -87,7 +87,7 @@ class Town {
       transport: { send: (to, message) => this.#send(host, to, message) },
       poll: (to, message, waits, onResponse) => this.#sendPoll(host, to, message, waits, onResponse),
       node: { receive, unreachable },
-      membership: { find: (address) => (known.has(address) ? ({ isUp: up.has(address) } as never) : undefined) },
+      membership: { findNode: () => undefined, find: (address) => (known.has(address) ? ({ isUp: up.has(address) } as never) : undefined) },
       clock: { now: () => at(this.nowMs) },
       later: (afterMs, run) => this.later(afterMs, run),
     });
