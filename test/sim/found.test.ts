@@ -160,7 +160,3 @@ longTest("on a ring, a peer's new process does not inherit the confirmations of 
 longTest("a voter that has just woken from a stall can be handed the role", async (t) => {
   t.is((await simulate(generatePlan(1_798_860_270_061, { primary: "voters" }))).failure, undefined);
 });
-
-longTest("a poller that takes a new id stays reachable", async (t) => {
-  t.is((await simulate(foundPlan("poller-address", 17_391))).failure, undefined);
-});

@@ -81,10 +81,10 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
   },
   {
     plan: "poller-address",
-    name: "a poller keeps its suffixed address after that route was dropped",
+    name: "a poller loses its suffixed address when it takes a new id",
     file: "lib/cluster/node/reverse-poll.ts",
-    find: "this.#deps.membership.find(own) !== undefined",
-    replace: "this.#pollers.has(own)",
+    find: "routes?.find(",
+    replace: "[].find(",
   },
   {
     plan: "twins-at-once",

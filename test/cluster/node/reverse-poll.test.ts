@@ -1,5 +1,6 @@
 /** Reverse polling between two nodes of which only one can connect, on a simulated network and clock. */
 import test from "ava";
+import { createStaticMembership } from "../../../lib/cluster/membership/membership.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { WAIT_MS } from "../../../lib/core/wire/transport.ts";
@@ -331,4 +332,29 @@ test("a node that stops ends all open polls", (t) => {
   const { made } = town;
   town.pass(60_000);
   t.is(town.made, made);
+});
+
+test("a poller keeps a suffixed address only while a member has that route", (t) => {
+  const membership = createStaticMembership({ self: "hub", instance: "hub-----", peers: ["shop"], timeoutMs: 1_000 }, 0);
+  const other = Object.assign(membership.find("shop")!, { status: "alive", instance: "other---" });
+  const senders: string[] = [];
+  const ignore = (): void => undefined;
+  const hub = new ReversePolling({
+    address: "hub",
+    transport: { send: ignore },
+    poll: ignore,
+    node: { receive: (from) => void senders.push(from), unreachable: ignore },
+    membership,
+    clock: { now: () => ({ wallMs: 0, monotonicMs: 0 }) },
+    later: ignore,
+  });
+  const summary = { root: "", dotRoot: "", count: 0, context: "" };
+  const poll = () => hub.wait({ kind: "ping", exchange: 1, name: "shop", address: "shop", instance: "AAAAAAAA", summary }, ignore);
+  poll();
+  const member = membership.learn(senders[0]!, 0)!;
+  membership.remove(other);
+  poll();
+  membership.remove(member);
+  poll();
+  t.deepEqual(senders, ["shop#41414141", "shop#41414141", "shop"]);
 });
