@@ -144,6 +144,9 @@ test.serial("struct packs, unpacks and measures any layout alike", async (t) => 
     local packed = try(struct.pack, unpack(ARGV))
     return {packed, try(struct.size, ARGV[1]), packed and try(struct.unpack, ARGV[1], packed[2])}`;
   const law = fc.asyncProperty(fc.array(field, { maxLength: 6 }), async (fields) => {
+    // c0 takes its length from the last value. A negative one does not fit a size_t when it is read back, which is undefined in C.
+    const valued = fields.filter(({ length }) => length > 1);
+    fc.pre(!valued.some(([option], at) => option === "c0" && Number(valued[at - 1]?.[1]) < 0));
     const args = [fields.map(([option]) => option).join(""), ...fields.flatMap(([, ...values]) => values)];
     assert.deepEqual(...(await both("EVAL", script, "0", ...args)));
   });
