@@ -21,8 +21,7 @@ import type { MemberView } from "../../core/interface/status.ts";
 import { entriesBytes } from "../../core/wire/frame.ts";
 import { arrivalMsMax, HOLD_MS_MAX } from "../../core/wire/slow-links.ts";
 import { WAIT_MS, type Transport } from "../../core/wire/transport.ts";
-import { isOtherSpoke } from "../membership/wrong-node.ts";
-import type { Replica } from "../replica/replica.ts";
+import { isOtherSpoke, type Replica } from "../replica/replica.ts";
 import { Poller, type Answer } from "./poller.ts";
 
 /** The part of the node that this file uses. */

@@ -348,7 +348,6 @@ test("a poller keeps a suffixed address only while a member has that route", (t)
     clock: { now: () => ({ wallMs: 0, monotonicMs: 0 }) },
     later: ignore,
   });
-  const summary = { root: "", dotRoot: "", count: 0, context: "" };
   const poll = () => hub.wait({ kind: "ping", exchange: 1, name: "shop", address: "shop", instance: "AAAAAAAA", summary }, ignore);
   poll();
   const member = membership.learn(senders[0]!, 0)!;
