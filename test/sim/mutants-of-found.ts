@@ -40,14 +40,14 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
   {
     plan: "quick-empty-return",
     name: "a node that returns empty before it is marked down is refused",
-    file: "lib/cluster/replica/member-exchange.ts",
+    file: "lib/cluster/membership/admission.ts",
     find: "peer?.wasMet === true || peer?.isUp === true",
     replace: "peer?.wasMet === true",
   },
   {
     plan: "id-alone",
     name: "a node whose peers are gone generates a cluster id alone",
-    file: "lib/cluster/replica/member-exchange.ts",
+    file: "lib/cluster/membership/admission.ts",
     find: "if (membership.members().some(({ listed }) => listed) && !membership.members().some(({ isUp }) => isUp)) return;",
     replace: "",
   },

@@ -18,9 +18,9 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a member that answers at the address of another replaces it",
-    file: "lib/cluster/membership/wrong-node.ts",
-    find: "if (hasCoexisted) return false;",
-    replace: "if (hasCoexisted) return true;",
+    file: "lib/cluster/membership/replacement.ts",
+    find: "if (answer.hasCoexisted) return undefined;",
+    replace: 'if (answer.hasCoexisted) return "was there before";',
     faults: ["wrong-address"],
     ring: true,
   },
@@ -40,16 +40,16 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the member list is never gossiped",
-    file: "lib/cluster/replica/member-exchange.ts",
+    file: "lib/cluster/membership/list-gossip.ts",
     find: "if (known === hash) return",
     replace: "if (known !== undefined || hash !== undefined) return",
     faults: ["different-peers"],
   },
   {
     name: "a node forms a cluster before it has met all known members",
-    file: "lib/cluster/replica/member-exchange.ts",
-    find: "if (this.#identity.hasId || this.#isWaiting) return;",
-    replace: "if (this.#identity.hasId) return;",
+    file: "lib/cluster/membership/admission.ts",
+    find: "if (this.#deps.identity.hasId || this.isWaiting) return;",
+    replace: "if (this.#deps.identity.hasId) return;",
     faults: ["different-peers", "late-start", "split"],
   },
   {

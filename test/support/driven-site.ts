@@ -1,5 +1,5 @@
 /** Driven nodes that start, stop and move on one network, with one manual clock. */
-import { addressOf } from "../../lib/cluster/membership/member.ts";
+import { dialledAt } from "../../lib/core/peer-routes.ts";
 import type { Remembered } from "../../lib/core/wire/member-gossip.ts";
 import { createClock } from "./deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "./driven-nodes.ts";
@@ -14,7 +14,7 @@ export class DrivenSite {
   readonly nodes = new Map<string, DrivenNode>();
   readonly clock = createClock();
   readonly #options = new Map<string, DrivenNodeOptions>();
-  readonly #network = createMemoryNetwork((to) => this.names[addressOf(to)] ?? addressOf(to));
+  readonly #network = createMemoryNetwork((to) => this.names[dialledAt(to)] ?? dialledAt(to));
   #starts = 0;
 
   static async of(names: string[], optionsOf: (name: string) => DrivenNodeOptions = () => ({})): Promise<DrivenSite> {

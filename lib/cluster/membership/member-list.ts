@@ -85,6 +85,10 @@ export class MemberList {
     return this.#rows.get(id);
   }
 
+  isMember(id: string): boolean {
+    return this.#rows.get(id)?.belongs === "here";
+  }
+
   /** All rows, starting with this node's. `routeOf` returns the address at which this node reaches a member. */
   list(routeOf: (id: string) => string | undefined = () => undefined): GossipMember[] {
     const { id, name, instance, address } = this.#own();

@@ -1,6 +1,5 @@
 /** One peer as this node sees it: its addresses, its liveness and its last summary. */
-import { formatIncarnation } from "../../core/data/dot.ts";
-import type { Unfit } from "../../core/wire/extras.ts";
+import type { Extras, Unfit } from "../../core/wire/extras.ts";
 import type { Summary } from "../../core/wire/message.ts";
 import type { Wholeness } from "../../core/wire/wholeness.ts";
 
@@ -125,6 +124,19 @@ export class ClusterMember {
     return sinceMs === undefined ? undefined : Math.max(0, Math.round(monotonicMs - sinceMs));
   }
 
+  /** Records what its pong says about it. */
+  takeAbilities(extras: Extras | undefined): void {
+    this.reads = extras?.reads ?? 0;
+    this.takesDeltas = extras?.takesDeltas === true;
+    this.storesMembers = extras?.storesMembers === true;
+    this.storesStreams = extras?.storesStreams === true;
+    this.storesGroups = extras?.storesGroups === true;
+    this.readsTokenHashes = extras?.readsTokenHashes === true;
+    this.needsVoters = extras?.needsVoters ?? extras?.hasVoters === true;
+    // A node of 0.4.0 shows only by its mark that it is leaving.
+    this.unfit = extras?.mark === undefined ? extras?.unfit : "leaving";
+  }
+
   onReached(): void {
     this.#failedRoutes = 0;
   }
@@ -147,22 +159,6 @@ export class ClusterMember {
     this.#failedRoutes = 0;
     return false;
   }
-}
-
-/**
- * The route to a member that answers at another member's address. Each route belongs to one member, so this one has a query, which the
- * transports ignore.
- */
-export function borrowedRoute(address: string, id: string): string {
-  return `${addressOf(address)}?node=${formatIncarnation(id)}`;
-}
-
-export function addressOf(route: string): string {
-  return route.replace(/\?node=\w+$/, "");
-}
-
-export function isBorrowed(route: string): boolean {
-  return addressOf(route) !== route;
 }
 
 /**

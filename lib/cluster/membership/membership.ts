@@ -9,7 +9,7 @@
  *   an address of this node itself        is set aside, unless the node has --join and is still alone
  *   an address that a new node has taken  becomes a separate member
  *
- * A reply from the wrong node (wrong-node.ts) identifies nothing.
+ * A reply from the wrong node (wrong-addresses.ts) identifies nothing.
  *
  * A node identifies itself with a random number generated at each start (its instance) and a persistent id from its data folder. The id
  * identifies it after a restart or a move. Nodes running version 0.1.0 send no persistent id.
@@ -19,13 +19,19 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { MEMBERS_MAX } from "../../core/wire/member-gossip.ts";
-import { ClusterMember, isBorrowed } from "./member.ts";
+import type { Ping } from "../../core/wire/message.ts";
+import { isBorrowed } from "../../core/peer-routes.ts";
+import { ClusterMember } from "./member.ts";
 
 /** How a node identifies itself in its pings. */
 export interface NodeIds {
   /** The persistent id. Empty for a node running version 0.1.0. */
   readonly id: string;
   readonly instance: string;
+}
+
+export function idsOf({ instance, extras }: Pick<Ping, "instance" | "extras">): NodeIds {
+  return { instance, id: extras?.id ?? "" };
 }
 
 export interface Membership {
@@ -39,7 +45,7 @@ export interface Membership {
   learn(address: string, wallMs: number): ClusterMember | undefined;
   /** Adds an address to a peer, unless the address is already in use. */
   addRoute(member: ClusterMember, address: string): void;
-  /** Removes a peer's borrowed routes (member.ts), or only the given one. */
+  /** Removes a peer's borrowed routes (lib/core/peer-routes.ts), or only the given one. */
   returnRoutes(member: ClusterMember, only?: string): void;
   /** The addresses that have led to this node itself, and are due to be tried again. Their names may have been stale. */
   takeOwnAddresses(now: Now): string[];

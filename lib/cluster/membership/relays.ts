@@ -12,6 +12,7 @@ import type { Now } from "../../core/ports.ts";
 import type { GossipMember } from "../../core/wire/member-gossip.ts";
 import type { Ping } from "../../core/wire/message.ts";
 import { NOBODY, type Reach, type Recipients } from "../../core/wire/relay.ts";
+import { isPolledRoute } from "../../core/peer-routes.ts";
 import type { MemberList } from "./member-list.ts";
 import type { ClusterMember } from "./member.ts";
 import { FORGET_AFTER_MS, type Membership } from "./membership.ts";
@@ -187,7 +188,7 @@ export class Relays {
       remote.lastDialMs = monotonicMs;
       return this.#list.find(id)?.addresses ?? [];
     });
-    return [...new Set(addresses)].filter((address) => !address.includes("#") && this.#membership.find(address) === undefined);
+    return [...new Set(addresses)].filter((address) => !isPolledRoute(address) && this.#membership.find(address) === undefined);
   }
 
   /** A new process may be reachable, and without any relay the member must be tried soon. */

@@ -19,6 +19,7 @@ import type { Message, Ping } from "../../core/wire/message.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { MemberView } from "../../core/interface/status.ts";
 import { entriesBytes } from "../../core/wire/frame.ts";
+import { addressOf, isPolledRoute, polledRoute } from "../../core/peer-routes.ts";
 import { arrivalMsMax, HOLD_MS_MAX } from "../../core/wire/slow-links.ts";
 import { WAIT_MS, type Transport } from "../../core/wire/transport.ts";
 import { isOtherSpoke, type Replica } from "../replica/replica.ts";
@@ -112,7 +113,7 @@ export class ReversePolling implements Transport {
     const poller = this.#pollerAt(to);
     if (message.kind === "ping") setBounded(this.#pings, to, message);
     poller?.send(message, this.#nowMs);
-    if (!isLocalAlias(to) && (poller === undefined || message.kind === "ping")) this.#deps.transport.send(to, message);
+    if (!isPolledRoute(to) && (poller === undefined || message.kind === "ping")) this.#deps.transport.send(to, message);
     else if (poller === undefined) this.#deps.node.unreachable(to, "it has stopped polling this node");
   }
 
@@ -206,10 +207,10 @@ export class ReversePolling implements Transport {
    * http://localhost:8001. In that case a suffix makes the name unique.
    */
   #nameOf({ address, name, instance, extras }: Ping): string {
-    const suffix = Buffer.from(extras?.id ?? instance, "latin1").toString("hex", 0, 4);
     // A node on a copied folder keeps the suffix of the id that it has given up.
     const routes = this.#deps.membership.findNode({ id: extras?.id ?? "", instance })?.routes;
-    const own = routes?.find((route) => route.startsWith(`${address}#`)) ?? `${address}#${suffix}`;
+    const own =
+      routes?.find((route) => isPolledRoute(route) && addressOf(route) === address) ?? polledRoute(address, extras?.id ?? instance);
     // A suffixed name lasts only while a member has it as a route. Otherwise the node would never send anything to this poller.
     if (address === this.#deps.address || this.#deps.membership.find(own) !== undefined) return own;
     const member = this.#deps.membership.find(address);
@@ -319,11 +320,6 @@ export class ReversePolling implements Transport {
       if (reply !== undefined && !this.#isClosed) this.#deps.poll(peer, reply, false, () => undefined);
     });
   }
-}
-
-/** Real addresses never contain `#`. */
-function isLocalAlias(address: string): boolean {
-  return address.includes("#");
 }
 
 /** Evicts the oldest entry when the map is full. */

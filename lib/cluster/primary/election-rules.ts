@@ -9,7 +9,7 @@ import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Claim, ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Remembered } from "../../core/wire/member-gossip.ts";
-import type { Self } from "../membership/pinger.ts";
+import type { Self } from "../membership/ping-sender.ts";
 import type { Pusher } from "../push/pusher.ts";
 import type { Puller } from "../repair/puller.ts";
 import type { CatchUp } from "./catch-up.ts";

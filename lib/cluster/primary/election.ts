@@ -13,6 +13,7 @@ import type { Now } from "../../core/ports.ts";
 import { invariant, known } from "../../core/history/invariant.ts";
 import { compareClaims, NOBODY, sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat } from "../../core/wire/message.ts";
+import { REFUSED } from "../../core/wire/transport.ts";
 import type { Campaign, ElectionDeps, ElectionRules, View } from "./election-rules.ts";
 import { answer, Handover } from "./handover.ts";
 import { LastPrimary } from "./last-primary.ts";
@@ -256,7 +257,7 @@ export class Election {
   #asFollower(leader: ElectionPeer, view: View): void {
     const { peers, nowMs } = view;
     if (leader.isSilent(nowMs) || !peers.includes(leader)) {
-      const why = leader.isRefusing ? "connection refused" : `no answer for ${this.#deps.options.failoverMs / 1000} s`;
+      const why = leader.isRefusing ? REFUSED : `no answer for ${this.#deps.options.failoverMs / 1000} s`;
       this.#report({ kind: "primary-lost", primary: leader.named, why });
       return this.#becomeFollower();
     }

@@ -10,6 +10,7 @@ import type { Extras, VoterExtras } from "../../core/wire/extras.ts";
 import { sameClaim, type Claim } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat, Ping, PushAck } from "../../core/wire/message.ts";
 import { isUnder, type Point } from "../../core/wire/point.ts";
+import { REFUSED } from "../../core/wire/transport.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Announcer, type News } from "./announcer.ts";
@@ -231,7 +232,7 @@ export class PrimaryMode {
   /** Call this after the pings have handled the failure, because the member may have another address. */
   onUnreachable(to: string, why: string, { monotonicMs }: Now): void {
     const peer = this.#peerAt(to, monotonicMs);
-    if (peer?.member.isUp === false && why === "connection refused") peer.isRefusing = true;
+    if (peer?.member.isUp === false && why === REFUSED) peer.isRefusing = true;
   }
 
   onHungUp(to: string, { monotonicMs }: Now): void {

@@ -10,7 +10,7 @@ import type { Output } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import { RotationGuard } from "../../core/store/guards.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { Self } from "../membership/pinger.ts";
+import type { Self } from "../membership/ping-sender.ts";
 
 export interface IdentityOptions {
   readonly name: string;

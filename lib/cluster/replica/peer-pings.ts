@@ -10,9 +10,11 @@ import type { VoterExtras } from "../../core/wire/extras.ts";
 import { NOBODY, type Recipients } from "../../core/wire/relay.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
+import type { DiscoveredNode } from "../membership/discovery.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
-import { Pinger, type PingResult, type PingerOptions, type DiscoveredNode } from "../membership/pinger.ts";
+import type { PingerOptions } from "../membership/ping-sender.ts";
+import { Pinger, type PingResult } from "../membership/pinger.ts";
 import type { Identity } from "./identity.ts";
 import type { Input } from "./input.ts";
 import type { MemberExchange } from "./member-exchange.ts";
@@ -147,9 +149,12 @@ export class PeerPings {
     const gossip = members.onPong(from, pong, now);
     const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
     const refusal = gossip.isForeign ?? this.#deps.older.whyRefused(from, pong);
-    if (refusal !== undefined) return [...before, ...this.#withConsequences(this.#pinger.onForeign(from, pong, refusal, now), now)];
+    const { wrongAddresses } = this.#pinger;
+    const isMember = (other: string) => members.stateOf(other) === "here";
+    if (refusal !== undefined)
+      return [...before, ...this.#withConsequences(wrongAddresses.onForeign(from, pong, refusal, isMember, now), now)];
     if (gossip.isWrongNode === true)
-      return [...before, ...this.#withConsequences(this.#pinger.onWrongNode(from, pong, this.#summary(), now), now)];
+      return [...before, ...this.#withConsequences(wrongAddresses.onWrongNode(from, pong, this.#summary(), now), now)];
     this.reports.receive(pong);
     const { instance, name, extras: { id = "" } = {} } = pong;
     if (members.relays.isRemote(id) && this.#deps.membership.find(from) === undefined)
@@ -174,7 +179,7 @@ export class PeerPings {
     const { address, instance, id, isNotified } = discovered;
     // A report from another member may describe an earlier run of this node.
     const renewed = isNotified === true ? [] : this.#deps.self.onPeerIds({ address, instance, extras: { id } }, now);
-    return [...renewed, ...this.#withConsequences(this.#pinger.onDiscovered(discovered, this.#summary, now), now)];
+    return [...renewed, ...this.#withConsequences(this.#pinger.discovery.onDiscovered(discovered, this.#summary, now), now)];
   }
 
   onHungUp(to: string, now: Now): Output[] {

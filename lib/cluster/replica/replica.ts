@@ -21,7 +21,7 @@ import type { Unfit } from "../../core/wire/extras.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
 import { WHOLE } from "../../core/wire/wholeness.ts";
 import { createStaticMembership, type CreateMembership, type Membership } from "../membership/membership.ts";
-import type { PingerOptions } from "../membership/pinger.ts";
+import type { PingerOptions } from "../membership/ping-sender.ts";
 import { PrimaryMode } from "../primary/primary-mode.ts";
 import type { Copy, CopyOptions } from "./copy.ts";
 import { FullCopy, fullCopyOf } from "./full-copy.ts";
@@ -36,7 +36,7 @@ import type { Load, Placement, PlacementPlan, ScrubStatus } from "./placement.ts
 import { TimeExchange } from "./time-exchange.ts";
 import type { WriteInput } from "./write.ts";
 
-export { isOtherSpoke } from "../membership/wrong-node.ts";
+export { isOtherSpoke } from "../membership/replacement.ts";
 export interface ReplicaOptions extends IdentityOptions, MemberExchangeOptions, PingerOptions, CopyOptions {
   /** Addresses of the peers; the node's own may be among them. */
   readonly peers: readonly string[];
@@ -265,7 +265,7 @@ export class Replica {
   /** `sender`: the peer's name. `address`: where the message came from. */
   #onMessage(message: Message, sender: string, address: string, now: Now): Output[] {
     if ((message.extras?.to ?? this.self.id) !== this.self.id) return this.#peers.onMisdelivered(address, message, now);
-    if (this.members.blocks(message) || this.#older.blocks(message)) return [];
+    if (this.members.admission.blocks(message) || this.#older.blocks(message)) return [];
     this.time.onMessage(address, message, now);
     switch (message.kind) {
       case "ping":

@@ -41,7 +41,7 @@ export function whyNotFounding(
   const silent = membership.members().filter((member) => !reported.has(member) && !member.leadsToSelf);
   const addresses = silent.map(({ address }) => address).join(", ");
   if (silent.length > 0) return `it waits for ${addresses} to answer and to run with --copies; start what is missing, or forget it`;
-  if (members.isWaiting) return "it waits for another member";
+  if (members.admission.isWaiting) return "it waits for another member";
   const isKnown = (id: string) => id === self.id || live.some((peer) => peer.id === id);
   const unknown = members.rows.some(({ id, belongs }) => belongs === "here" && !isKnown(id));
   if (unknown || live.some(({ settledMembers }) => settledMembers !== members.hash)) return "the members are still finding each other";

@@ -137,6 +137,8 @@ export type ReplicaEvent =
   | { readonly kind: "alone"; readonly unreached: readonly UnreachedPeer[] }
   /** The peer is no longer a member of the cluster. */
   | { readonly kind: "peer-gone"; readonly peer: string; readonly name: string; readonly how: "left" | "forgotten" | "replaced" }
+  /** The node `by` has answered at `peer`, and takes the place of the member `name`. `why` is a clause about `by`. */
+  | { readonly kind: "peer-replaced"; readonly peer: string; readonly name: string; readonly by: string; readonly why: string }
   /** The member list or the cluster identity has changed, and should be saved for the next start. */
   | { readonly kind: "members-changed" }
   /** This node has frozen its data, and waits for a receipt. In a ring it has given up its assignments instead. */

@@ -16,3 +16,6 @@ export const WAIT_MS = 8_000;
 export const REPLY_HEADER = "concord-reply-to";
 
 export const POLL_HEADERS = { prefer: `wait=${WAIT_MS / 1_000}` } as const;
+
+/** The only reason for `unreachable` that proves something: the peer's machine runs, and its process does not. */
+export const REFUSED = "connection refused";

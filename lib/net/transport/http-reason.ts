@@ -1,11 +1,12 @@
 /** Explains why a request to a peer failed, for log lines such as "Peer … is down: connection refused". */
+import { REFUSED } from "../../core/wire/transport.ts";
 import { TLS_REASONS } from "../auth/tls-reason.ts";
 import { proxyReason } from "../auth/proxy-reason.ts";
 
 /** Error codes of the operating system and of undici. Other errors are shown with their own message. */
 const REASONS: Readonly<Record<string, string>> = {
   ...TLS_REASONS,
-  ECONNREFUSED: "connection refused",
+  ECONNREFUSED: REFUSED,
   ECONNRESET: "the connection broke",
   EPIPE: "the connection broke",
   UND_ERR_SOCKET: "the connection broke",

@@ -3,6 +3,7 @@ import type { RepairProgress, RepairReceipt, ReplicaEvent } from "../../core/int
 import { printableKey } from "../../core/rows/damaged.ts";
 import type { LogLevel } from "../../core/ports.ts";
 import type { ScrubReport } from "../../core/interface/status.ts";
+import { REFUSED } from "../../core/wire/transport.ts";
 import { isAtBroker } from "../../net/mqtt/broker-address.ts";
 import { aloneText, keptText, refusedText } from "./attention.ts";
 import { lineOfPrimary } from "./primary.ts";
@@ -22,6 +23,7 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
     case "peer-learned":
     case "peer-foreign":
     case "peer-other-layout":
+    case "peer-replaced":
     case "peer-gone":
     case "peer-remote":
     case "peer-merged":
@@ -146,7 +148,7 @@ function lineOfMember(event: EventOf<`peer-${string}` | "alone">): Line {
       return info(`Peer ${event.peer} is up`);
     case "peer-down":
       // This is normal when several nodes start at the same time.
-      if (event.isNew === true && event.why === "connection refused") return info(`Peer ${event.peer} is not up yet`);
+      if (event.isNew === true && event.why === REFUSED) return info(`Peer ${event.peer} is not up yet`);
       return warn(`Peer ${event.peer} is down: ${event.why}`);
     case "peer-merged":
       return debug(event.into === undefined ? `${event.peer} is this node itself` : `${event.peer} and ${event.into} are the same node`);
@@ -163,6 +165,8 @@ function lineOfMember(event: EventOf<`peer-${string}` | "alone">): Line {
       return warn(refusedText(event));
     case "peer-other-layout":
       return warn(`This node exchanges no data with ${event.peer}: ${event.why}`);
+    case "peer-replaced":
+      return info(`Member ${event.name} is replaced by a new node, ${event.by}, which ${event.why}`);
     case "peer-gone":
       if (event.how === "replaced") return debug(`Peer ${event.peer} was replaced by another node at the same address`);
       return info(

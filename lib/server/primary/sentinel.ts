@@ -11,6 +11,7 @@ import type { Listeners } from "../listeners.ts";
 import type { NodePart } from "../parts.ts";
 import { refusalOf } from "./gate.ts";
 import type { PrimaryPart } from "./part.ts";
+import { REFUSED } from "../../core/wire/transport.ts";
 
 export interface SentinelPartDeps {
   /** It must have a primary. */
@@ -42,7 +43,7 @@ export async function createSentinel({ node, part, channels, publish, server: { 
   const instances = (id: string, isUp: boolean, whyDown?: string): Instance[] => {
     const url = urls.get(printableId(id));
     if (url === undefined) return [];
-    const hasExited = !isUp && whyDown === "connection refused";
+    const hasExited = !isUp && whyDown === REFUSED;
     return [{ ...instanceOf(printableId(id), url), sentinelPort: sentinelPortIn(replica.reportOf({ id })), isUp, hasExited }];
   };
 

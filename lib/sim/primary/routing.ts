@@ -1,4 +1,5 @@
 /** Takes a client's request to the primary, as the server's forwarding does. */
+import { addressOf } from "../../core/peer-routes.ts";
 import { machineAt } from "../world/address-aliases.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
@@ -15,7 +16,7 @@ export function atPrimary(world: World, machines: ReadonlyMap<string, Machine>, 
       if (primary === undefined || world.events.nowMs >= deadlineMs) return;
       const next = (to: Machine | undefined): void => world.events.after(HOP_MS, () => visit(to));
       if (primary.route === "here") return run(machine);
-      if (primary.route === "forward") return next(machines.get(machineAt(primary.current!.address.split("#", 1)[0]!)));
+      if (primary.route === "forward") return next(machines.get(machineAt(addressOf(primary.current!.address))));
       primary.routed(WAIT_MS).then(
         () => next(machine),
         () => world.coverage.count("no-primary"),

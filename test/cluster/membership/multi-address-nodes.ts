@@ -84,7 +84,7 @@ export class MultiAddressNodes {
     const discovery = { address, name: `node${other}`, id: `id${other}`.padEnd(8, "-"), instance: seen.instance };
     this.#apply(
       node,
-      running.pinger.onDiscovered(discovery, () => SUMMARY, at(this.#nowMs)),
+      running.pinger.discovery.onDiscovered(discovery, () => SUMMARY, at(this.#nowMs)),
     );
   }
 

@@ -1,6 +1,6 @@
 /** With one history, a repair alone does not admit a voter: pushes may overtake it, and leave the copy without a point. */
 import test from "ava";
-import type { Self } from "../../../lib/cluster/membership/pinger.ts";
+import type { Self } from "../../../lib/cluster/membership/ping-sender.ts";
 import { Admissions } from "../../../lib/cluster/primary/voters/admissions.ts";
 import type { LeaderState } from "../../../lib/cluster/primary/leader-state.ts";
 import type { ElectionPeer } from "../../../lib/cluster/primary/peer.ts";

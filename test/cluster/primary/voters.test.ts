@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
-import type { Self } from "../../../lib/cluster/membership/pinger.ts";
+import type { Self } from "../../../lib/cluster/membership/ping-sender.ts";
 import type { ElectionPeer } from "../../../lib/cluster/primary/peer.ts";
 import { Voters } from "../../../lib/cluster/primary/voters/voters.ts";
 import { blankRecord, type VoterList } from "../../../lib/core/interface/voters.ts";

@@ -2,7 +2,7 @@
 import { epochOf } from "../../../core/interface/voters.ts";
 import { comparePoints, isUnder } from "../../../core/wire/point.ts";
 import type { Admission } from "../../../core/wire/voter-state.ts";
-import type { Self } from "../../membership/pinger.ts";
+import type { Self } from "../../membership/ping-sender.ts";
 import type { Pusher } from "../../push/pusher.ts";
 import type { LeaderState } from "../leader-state.ts";
 import { isVoting, type ElectionPeer, type Voting } from "../peer.ts";

@@ -3,7 +3,7 @@ import { epochOf, listOf, type VoterEvent, type VoterList, type VoterOptions, ty
 import { invariant, known } from "../../../core/history/invariant.ts";
 import type { Claim } from "../../../core/wire/heartbeat.ts";
 import type { VoterState } from "../../../core/wire/voter-state.ts";
-import type { Self } from "../../membership/pinger.ts";
+import type { Self } from "../../membership/ping-sender.ts";
 import type { ElectionPeer } from "../peer.ts";
 
 export class Voters {
