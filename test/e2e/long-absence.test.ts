@@ -9,7 +9,7 @@ import { doctor } from "../../cmd/commands/doctor.ts";
 import { forget, leave } from "../../cmd/commands/members.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { NEWEST, releasedProgram } from "../released/releases.ts";
+import { NINTH, releasedProgram } from "../released/releases.ts";
 import { send } from "../support/http.ts";
 import { MAIN } from "../support/launch.ts";
 import { createLeapingClocks } from "../support/leap.ts";
@@ -209,8 +209,8 @@ test.serial("doctor names a silent member for which collections are kept, and fo
   await expectIntact(t, [hub]);
 });
 
-test.serial("beside the newest release, which cannot answer the sweep's question, collections expire and extensions last", async (t) => {
-  const released = await releasedProgram(t, NEWEST);
+test.serial("beside 0.9.0, which cannot answer the sweep's question, collections expire and extensions last", async (t) => {
+  const released = await releasedProgram(t, NINTH);
   const { nodes } = await startProcessCluster(t, { count: 2, each: (at) => (at === 0 ? { program: released } : {}) });
   await create(nodes[1]!);
   await sameHash(nodes);

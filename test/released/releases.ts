@@ -36,6 +36,8 @@
  * Of 0.9.0 the program, its flags and responses are kept, and the only files with a new format:
  *
  *   gaps.br           a folder of format 13, whose context has many gaps, and its backup; gaps.json has the data read from it
+ *
+ * Of 0.10.0 the program, its flags and responses are kept. Its folders have the formats of 0.9.0.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -63,10 +65,19 @@ export const SEVENTH = "ab0de46";
 export const EIGHTH = "a51ea94";
 
 /** 0.9.0. Its context may have any number of gaps, and its version tokens have hashes. */
-export const NEWEST = "b69144e";
+export const NINTH = "b69144e";
+
+/** 0.10.0. It proves that a collection has expired before it removes it, and relays between sites. */
+export const NEWEST = "feb5f43";
 
 /** For a release without a recorded plain folder, the release that writes the same one. */
-const SAME_FOLDER_AS: Readonly<Record<string, string>> = { [FIFTH]: FOURTH, [SEVENTH]: SIXTH, [EIGHTH]: SIXTH, [NEWEST]: SIXTH };
+const SAME_FOLDER_AS: Readonly<Record<string, string>> = {
+  [FIFTH]: FOURTH,
+  [SEVENTH]: SIXTH,
+  [EIGHTH]: SIXTH,
+  [NINTH]: SIXTH,
+  [NEWEST]: SIXTH,
+};
 
 /** The commits of the releases whose flags and responses are recorded. */
 export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes: true })

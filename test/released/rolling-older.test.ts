@@ -1,5 +1,5 @@
 /** An older release runs beside today's nodes only in the modes where its protocol differs from that of the next one. */
-import { EIGHTH, FIFTH, FOURTH, SEVENTH, SIXTH, THIRD } from "./releases.ts";
+import { EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, THIRD } from "./releases.ts";
 import { testRolling } from "./rolling.ts";
 
 // 0.3.0 has no zones, and its pushes can split a transaction. With agreed keys, all other keys replicate as in the default mode.
@@ -16,3 +16,5 @@ testRolling(SIXTH, "voters");
 testRolling(SEVENTH, "voters");
 // 0.8.0 sends a context whole in its repairs, moves and catch-ups.
 for (const mode of ["unpartitioned", "zones", "voters"] as const) testRolling(EIGHTH, mode);
+// 0.9.0 does not say whether its copy is whole, and cannot answer the sweep's question.
+for (const mode of ["unpartitioned", "zones"] as const) testRolling(NINTH, mode);
