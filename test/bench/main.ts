@@ -9,6 +9,7 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   failover: () => import("./failover/main.ts"),
   queues: () => import("./queues/main.ts"),
   collections: () => import("./collections/main.ts"),
+  patterns: () => import("./patterns/main.ts"),
   groups: () => import("./collections/groups.ts"),
   repair: () => import("./repair.ts"),
   recovery: () => import("./recovery/main.ts"),

@@ -1,7 +1,6 @@
-/** Starts the systems that the cluster benchmark compares: Concord, Valkey or Redis with replicas, and etcd. All have default settings. */
+/** Starts the systems that the benchmarks compare: Concord, Valkey, Redis or Kvrocks with replicas, and etcd. All have default settings. */
 import { spawn, spawnSync } from "node:child_process";
-import { rm } from "node:fs/promises";
-import { cp } from "node:fs/promises";
+import { cp, mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { freePorts } from "../../support/ports.ts";
 import { waitFor } from "../../support/wait.ts";
@@ -80,6 +79,30 @@ export async function startReplicated({ program, name }: RedisProgram, parent: s
     return agree(servers, (url) => infoField(url, "master_repl_offset"));
   };
   return { name, servers, folder, isSettled };
+}
+
+/** The program in KVROCKS, or else kvrocks; undefined if it is missing. It syncs every write, like the others. */
+export async function startKvrocks(parent: string, count: number): Promise<System | undefined> {
+  const program = process.env["KVROCKS"] || "kvrocks";
+  const [version] = /\d+\.\d+/.exec(versionOf(program)) ?? [];
+  if (version === undefined) return undefined;
+  const folder = join(parent, "kvrocks");
+  const ports = await freePorts(count);
+  const servers: Server[] = [];
+  for (const port of ports) {
+    const home = join(folder, String(port));
+    const settings = [`port ${port}`, "bind 127.0.0.1", `dir ${home}`, "rocksdb.write_options.sync yes"];
+    if (port !== ports[0]) settings.push(`slaveof 127.0.0.1 ${ports[0]}`);
+    await mkdir(home, { recursive: true });
+    await writeFile(join(home, "kvrocks.conf"), settings.join("\n"));
+    const child = spawn(program, ["-c", join(home, "kvrocks.conf")], { stdio: "ignore" });
+    keep(child);
+    const url = `redis://127.0.0.1:${port}`;
+    const link = port === ports[0] ? ["role", "master"] : ["master_link_status", "up"];
+    await waitFor("Kvrocks to be ready", async () => (await infoField(url, link[0]!).catch(() => "")) === link[1]);
+    servers.push({ url, child });
+  }
+  return { name: `Kvrocks ${version}`, servers, folder, isSettled: () => agree(servers, (url) => infoField(url, "sequence")) };
 }
 
 interface EtcdStatus {
