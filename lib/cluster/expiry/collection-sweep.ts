@@ -4,6 +4,8 @@
  *
  * An expired collection is hidden at once, but removed only on proof (removal-proof.ts). The sweep collects a batch of keys, asks the peers,
  * and removes what is proven. The rest is held: the cursors pass over it, and start again after a pause.
+ *
+ * A hub also removes the collections of other writers at their deadline, because only it can ask every spoke.
  */
 import { createdMsOf } from "../../core/collections/deadline.ts";
 import { deadlineKey } from "../../core/collections/entries.ts";
@@ -59,7 +61,7 @@ class Pass {
   rows = 0;
   hasHeld = false;
   hasAsked = false;
-  /** It has held a row that only a primary visits so early (core/store/expiry.ts). */
+  /** It has held a row that only a primary or a hub visits so early (core/store/expiry.ts). */
   hasHeldForeign = false;
   /** When it first reached the end, and after how many rows. */
   ended: { readonly atMs: number; readonly rows: number } | undefined;
@@ -69,7 +71,10 @@ export class CollectionSweep {
   readonly #store: Store;
   readonly #proof: RemovalProof;
   readonly #pingEveryMs: number;
+  readonly #hasSpokes: () => boolean;
   #pass = new Pass();
+  /** When the look-ahead last started again, and how many rows it has read since. */
+  #ahead = { sinceMs: -Infinity, rows: 0 };
   /** As of the last pass that has reached the end. */
   #heldFor: ReadonlyMap<string, HeldFor> = new Map();
   /** The keys to ask about, or to remove after the answers. The value says whether the row is foreign. */
@@ -79,7 +84,8 @@ export class CollectionSweep {
   #isAtEnd = true;
   #nextRoundMs = -Infinity;
 
-  constructor(store: Store, proof: RemovalProof, pingEveryMs: number) {
+  constructor(store: Store, proof: RemovalProof, pingEveryMs: number, hasSpokes: () => boolean) {
+    this.#hasSpokes = hasSpokes;
     this.#store = store;
     this.#proof = proof;
     this.#pingEveryMs = pingEveryMs;
@@ -131,7 +137,7 @@ export class CollectionSweep {
 
   /** Adds due keys to the batch, and asks about it when it is full or no more are due. */
   #collect(now: Now, limit: number, slice: Slice, swept: SweptCollections): void {
-    if (this.#isAtEnd && this.#mayStartAgain(now)) this.#startAgain();
+    if (this.#isAtEnd && this.#mayStartAgain(now)) this.#startAgain(now);
     const holders = this.#proof.holders.length;
     const dueMs = now.wallMs - (holders === 0 ? 0 : ASKED_AFTER_MS);
     const isFull = (): boolean => this.#batch.size >= (holders === 0 ? limit : QUESTION_KEYS_MAX) || this.#batchBytes >= BATCH_BYTES;
@@ -178,7 +184,11 @@ export class CollectionSweep {
       return !more;
     };
     const foreignEnd = DUE + scoreChars(dueMs + 1 + SWEEP_FOREIGN_AFTER_MS);
-    const takeForeign = () => store.foreignRows.take(DUE, foreignEnd, limit, ({ key }) => key < dueEnd || visit(key));
+    const visitAhead = ({ key }: { readonly key: StorageKey }): boolean => {
+      this.#ahead.rows++;
+      return key < dueEnd || visit(key);
+    };
+    const takeForeign = () => store.foreignRows.take(DUE, foreignEnd, limit, visitAhead);
     return take(DUE, dueEnd) && takeForeign() && take(LEFTOVER, prefixEnd(LEFTOVER));
   }
 
@@ -225,8 +235,13 @@ export class CollectionSweep {
     return hasReturned || monotonicMs - ended.atMs >= PAUSE_MS_PER_ROW * Math.max(ended.rows, away);
   }
 
-  #startAgain(): void {
-    if (this.#pass.hasHeldForeign) this.#store.foreignRows.restart(DUE);
+  #startAgain({ monotonicMs }: Now): void {
+    // A repair or a slow push brings a hub collections that have expired already, behind its cursor.
+    const hasPaused = monotonicMs - this.#ahead.sinceMs >= Math.max(this.#pingEveryMs / 2, PAUSE_MS_PER_ROW * this.#ahead.rows);
+    if (this.#pass.hasHeldForeign || (hasPaused && this.#hasSpokes())) {
+      this.#store.foreignRows.restart(DUE);
+      this.#ahead = { sinceMs: monotonicMs, rows: 0 };
+    }
     this.#proof.askSilentAgain();
     this.#pass = new Pass();
   }

@@ -50,6 +50,10 @@ export class ClusterMember {
   sinceMs: number;
   /** The peer was started with `--join`, so it is not forgotten after a long outage. */
   hasJoined = false;
+  /** It polls this node, which cannot dial it. */
+  isSpoke = false;
+  /** This node polls it. */
+  isHub = false;
   /** The peer has been up at some time since this node started. */
   wasMet = false;
   /** Why it was last found to be down. */

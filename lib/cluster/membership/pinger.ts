@@ -112,6 +112,7 @@ export class Pinger {
     if (member?.instance !== ping.instance || !member.isUp) outputs.push(...this.discovery.pingBack(ping, member, mine, now));
     if (member === undefined) return { outputs, pullFrom: undefined };
     member.lastSeenMs = now.monotonicMs;
+    member.isHub = ping.isPolled === true;
     if (member.instance !== ping.instance || !member.isUp) return { outputs, pullFrom: undefined };
     return { outputs, pullFrom: this.#compare(member, ping, mine, outputs, now) ? member : undefined };
   }
@@ -157,6 +158,7 @@ export class Pinger {
     this.#recordPong(member, sentMs, now);
     member.name = pong.name;
     member.advertisedAddress = pong.address;
+    member.isSpoke = pong.isPolled === true;
     if (from === member.route && !isBorrowed(from)) this.#membership.returnRoutes(member);
     const address = dialledAt(from) === pong.address ? pong.address : from;
     if (from === member.route && /^https?:/.test(address) && addressOf(address) === address) member.currentAddress = address;

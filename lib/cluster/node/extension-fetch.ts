@@ -7,17 +7,21 @@ import { deadlineKey } from "../../core/collections/entries.ts";
 import { pendingState } from "../../core/collections/writer.ts";
 import type { Siblings } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
+import { ownerOf } from "../../core/data/reserved-keys.ts";
 import { KeyQueue } from "../../core/key-queue.ts";
 import type { Clock } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import type { Message } from "../../core/wire/message.ts";
 import type { Fetch } from "../replica/input.ts";
 import type { Placement } from "../replica/placement.ts";
+import type { Replica } from "../replica/replica.ts";
 
 /** Then the write goes on, as it does on a node that is cut off. */
 const WAIT_MS = 2_000;
 
 export interface ExtensionFetchDeps {
   readonly placement: Pick<Placement, "copyOf">;
+  readonly membership: Pick<Replica["membership"], "findNode">;
   readonly clock: Clock;
   readonly fetch: (key: EntryKey, fetch: Fetch) => Promise<unknown>;
   readonly later?: ((afterMs: number, task: () => void) => void) | undefined;
@@ -43,6 +47,13 @@ export class ExtensionFetch {
       return { result: submit() };
     };
     return this.#queue.run(keys, run).then(({ result }) => result);
+  }
+
+  /** The same for a spoke's fetch, because the extension may be at another spoke. Only spokes are served so, which rules out a circle. */
+  delayAnswer(request: Message, answer: () => void): Promise<void> | undefined {
+    if (request.kind !== "read-request" || request.key !== deadlineKey(ownerOf(request.key))) return undefined;
+    const sender = this.#deps.membership.findNode({ id: request.extras?.id ?? "", instance: "" });
+    return sender?.isSpoke === true ? this.delay([{ key: ownerOf(request.key) }], async () => answer()) : undefined;
   }
 
   /** If the peer has deleted this generation, its entry would only take the deadline away from the members here. */

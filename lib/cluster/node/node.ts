@@ -111,7 +111,8 @@ export class Node {
     this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later, unswept: deps.replica.unswept });
     this.replication = new NodeReplication(deps.replica, deps.clock, () => this.tick("wake"));
     this.#space = new SpaceCheck(deps.replica, deps.storage, (queued) => this.#enqueue(queued));
-    this.#extensions = new ExtensionFetch({ ...deps, placement: deps.replica.placement, fetch: (key, fetch) => this.fetch(key, fetch) });
+    const { placement, membership } = deps.replica;
+    this.#extensions = new ExtensionFetch({ ...deps, placement, membership, fetch: (key, fetch) => this.fetch(key, fetch) });
     const mode = deps.replica.primary;
     const handOver = (to: string | undefined, retires: boolean) => this.#request((ticket) => ({ type: "hand-over", ticket, to, retires }));
     this.#primary = mode && new NodePrimary({ mode, clock: deps.clock, handOver });
@@ -173,7 +174,8 @@ export class Node {
   /** A message from a peer. */
   receive(from: string, message: Message, reply?: Reply): void {
     const submit = (): void => this.#receive(from, message, reply);
-    if (this.reservations.delay(carriedEntries(message), submit) === undefined) submit();
+    const delayed = this.#extensions.delayAnswer(message, submit) ?? this.reservations.delay(carriedEntries(message), submit);
+    if (delayed === undefined) submit();
   }
 
   #receive(from: string, message: Message, reply: Reply | undefined): void {

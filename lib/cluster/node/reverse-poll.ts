@@ -315,7 +315,7 @@ export class ReversePolling implements Transport {
   /** Handles a polled message as if the peer had sent it directly. */
   #handlePolled(peer: string, received: Message): void {
     if (received.kind === "ping") setBounded(this.#pongs, received.instance, 0);
-    const message = received.kind === "ping" ? { ...received, address: peer } : received;
+    const message = received.kind === "ping" ? { ...received, address: peer, isPolled: true } : received;
     this.#deps.node.receive(peer, message, (reply) => {
       if (reply !== undefined && !this.#isClosed) this.#deps.poll(peer, reply, false, () => undefined);
     });

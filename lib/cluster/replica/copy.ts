@@ -104,7 +104,8 @@ export class Copy {
     const horizons = new Horizons(contacts, now);
     this.#horizons = horizons;
     this.#proof = new RemovalProof({ store, contacts, horizons, peers, nextExchange, timeoutMs: options.copiesTimeoutMs });
-    this.collectionSweep = new CollectionSweep(store, this.#proof, options.pingEveryMs);
+    const hasSpokes = () => membership.members().some(({ isSpoke }) => isSpoke);
+    this.collectionSweep = new CollectionSweep(store, this.#proof, options.pingEveryMs, hasSpokes);
     this.#sweeper = new Sweeper(store, this.pusher, options, this.collectionSweep, unswept);
     this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
     this.freeze = new Freeze(random);
@@ -139,11 +140,11 @@ export class Copy {
     return this.#ownDots.withRotationEvents(peer, outputs);
   }
 
-  /** The peers that are up, and may hold writes that are not on their way here. */
+  /** The peers that are up, and may hold writes that are not on their way here. A hub does not push what it has from a repair. */
   peersAhead(now: Now): string[] {
     const members = this.peers.members().flatMap(({ address }) => this.#membership.find(address) ?? []);
     return members
-      .filter((member) => member.isUp && member.id !== "" && this.#horizons.lagsBehind(member, now))
+      .filter((member) => member.isUp && member.id !== "" && (member.isHub || this.#horizons.lagsBehind(member, now)))
       .map(({ address }) => address);
   }
 

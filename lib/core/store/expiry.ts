@@ -6,6 +6,7 @@
  *   another node    12:00        13:00    (SWEEP_FOREIGN_AFTER_MS later)
  *
  * Every node takes the rows up to the current time from `DueSiblings`. A primary also looks an hour ahead, with `ForeignRows`.
+ * So does a hub, but only in the index of the collections.
  */
 import { dotKey, dotOfKey, type Dot } from "../data/dot.ts";
 import type { Sibling } from "../data/entry.ts";
@@ -35,7 +36,7 @@ export function sweepAt(sibling: Sibling, ownName: string): StorageKey {
  */
 export class ForeignRows {
   readonly #reader: StorageReader;
-  /** Whether this node is, or has been, a primary. Other nodes visit no rows. */
+  /** Whether this node is, or has been, a primary. Other nodes visit only an index that they have restarted. */
   #isActive = false;
   /** The first unvisited key of each index, by the index's prefix. Collections have an index of their own. */
   readonly #cursors = new Map<string, StorageKey>();
@@ -52,7 +53,7 @@ export class ForeignRows {
   }
 
   restart(prefix: string): void {
-    this.#cursors.delete(prefix);
+    this.#cursors.set(prefix, prefix);
   }
 
   /**
@@ -60,7 +61,8 @@ export class ForeignRows {
    * true if no row is left.
    */
   take(prefix: string, end: StorageKey, limit: number, visit: (row: StoragePage["rows"][number]) => boolean): boolean {
-    if (!this.#isActive || limit <= 0) return !this.#isActive;
+    if (!this.#isActive && !this.#cursors.has(prefix)) return true;
+    if (limit <= 0) return false;
     const from = this.#cursors.get(prefix) ?? prefix;
     if (from >= end) return true;
     const { rows, more } = this.#reader.range(from, end, limit);

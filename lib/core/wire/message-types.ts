@@ -47,7 +47,7 @@ export interface Ping extends WithExtras {
   /** Eight random bytes that identify the sender's process, whichever address it is reached at. */
   readonly instance: string;
   readonly summary: Summary;
-  /** Set by the receiver of a pong that came through a reverse poll. It is not sent. */
+  /** Set by the receiver of a ping or pong that came through a reverse poll. It is not sent. */
   readonly isPolled?: boolean;
 }
 
