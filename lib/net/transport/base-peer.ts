@@ -6,6 +6,9 @@
  * request, which even the simplest peers accept. Local changes are pushed as they happen, and the hash is read again after each batch.
  *
  * The base protocol cannot express deletions or non-JSON values. They are skipped, with one warning in the log.
+ *
+ * A proxy may answer 404 for a while in front of a Concord node, which such pushes would harm: deleted keys would return. So a peer counts
+ * as a base peer only if it answers as a store and then still refuses `/peer`, and only until a request fails.
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
@@ -14,7 +17,7 @@ import type { Log } from "../../core/ports.ts";
 import { isGatewayStatus } from "../auth/proxy-reason.ts";
 import type { BaseMemory } from "./base-memory.ts";
 import { reasonOfResponse } from "./http-reason.ts";
-import type { PeerResponse, PeerRequest } from "./http.ts";
+import { BASE_STATUSES, type PeerResponse, type PeerRequest } from "./http.ts";
 
 export interface BasePeersDeps {
   readonly kv: Pick<Kv, "get" | "list" | "watch" | "hash">;
@@ -22,6 +25,8 @@ export interface BasePeersDeps {
   readonly log: Log;
   /** While this is true nothing is pushed, because the node may have only half of a collection, or an outdated value. */
   isFilling(): boolean;
+  /** Whether a Concord node has answered at this address, also before a restart. */
+  hadId(address: string): boolean;
   /** Rejects with `peer-failed`. */
   request(to: string, request: PeerRequest): Promise<PeerResponse>;
   /** Reports that the peer has replied to a ping. It sends no summary. */
@@ -34,6 +39,7 @@ export interface BasePeersDeps {
 export interface BasePeers {
   /** True while a peer is being updated. */
   readonly isWorking: boolean;
+  isBase(address: string): boolean;
   /** Translates a ping or a push into the base protocol. Other messages are dropped. */
   send(to: string, message: Message): void;
   /** Reports a dropped push. The peer is sent the whole store at the next ping. */
@@ -53,6 +59,8 @@ const DIRTY_MAX = 10_000;
 /** The maximum number of unacknowledged pushes. The replica times out each of them. */
 const WAITING_MAX = 100;
 
+const NO_ROUTE = "it has refused POST /peer for a moment; a proxy may have sent that";
+
 interface BasePeer {
   readonly address: string;
   /** The peer's hash when it was last up to date. */
@@ -67,8 +75,9 @@ interface BasePeer {
   working: boolean;
   refused: number;
   warnedOfSkips: boolean;
-  /** The peer has replied to GET /ping like a base-protocol node. */
-  isKnown: boolean;
+  /** It has passed the test for a base peer, and no request has failed since. */
+  isBase: boolean;
+  isLogged: boolean;
 }
 
 export function createBasePeers(deps: BasePeersDeps): BasePeers {
@@ -79,7 +88,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
   const peerAt = (address: string): BasePeer => {
     let peer = peers.get(address);
     if (peer === undefined) {
-      const fresh = { hash: "", needsAll: true, working: false, refused: 0, warnedOfSkips: false, isKnown: false };
+      const fresh = { hash: "", needsAll: true, working: false, refused: 0, warnedOfSkips: false, isBase: false, isLogged: false };
       peer = { address, dirty: new Set(), waiting: [], ...fresh };
       peers.set(address, peer);
     }
@@ -91,6 +100,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
 
   /** After a failure, the peer is sent the whole store when it is back. */
   const fail = (peer: BasePeer, error: unknown): void => {
+    peer.isBase = false;
     peer.needsAll = true;
     peer.dirty.clear();
     peer.waiting.length = 0;
@@ -98,7 +108,8 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
   };
 
   const ping = async (peer: BasePeer): Promise<void> => {
-    await checkProtocol(deps, peer);
+    await checkPing(deps, peer);
+    if (!peer.isBase || deps.hadId(peer.address)) await checkBase(deps, peer);
     deps.answered(peer.address);
     if (peer.working) return;
     const hash = await hashOf(deps, peer.address);
@@ -131,10 +142,12 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
     get isWorking() {
       return [...peers.values()].some(({ working }) => working);
     },
+    isBase: (address) => peers.get(address)?.isBase === true,
     send(to, message) {
       if (closed) return;
       const peer = peerAt(to);
-      if (message.kind === "ping") run(peer, ping(peer));
+      if (message.kind === "ping") return run(peer, ping(peer));
+      if (!peer.isBase) return deps.unreachable(to, NO_ROUTE);
       if (message.kind !== "push" || peer.waiting.length >= WAITING_MAX) return;
       peer.waiting.push(message.exchange);
       run(peer, update(peer));
@@ -151,7 +164,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
 }
 
 /** Many web servers return an HTML page for any path. Check the response, so that such a server is never sent the store. */
-async function checkProtocol(deps: BasePeersDeps, peer: BasePeer): Promise<void> {
+async function checkPing(deps: BasePeersDeps, peer: BasePeer): Promise<void> {
   const { status, body } = await deps.request(peer.address, { method: "GET", path: "/ping" });
   const isPage = Buffer.from(body).toString("latin1", 0, 100).trimStart().startsWith("<");
   if (isGatewayStatus(status)) throw new ConcordError("peer-failed", reasonOfResponse({ status, body }));
@@ -159,8 +172,16 @@ async function checkProtocol(deps: BasePeersDeps, peer: BasePeer): Promise<void>
     const response = isPage && status === 200 ? "a page" : String(status);
     throw new ConcordError("peer-failed", `the server at this address is not a Concord node; it answers GET /ping with ${response}`);
   }
-  if (!peer.isKnown) deps.log.write("info", `Peer ${peer.address} speaks only the base protocol`);
-  peer.isKnown = true;
+}
+
+/** Resolves with the peer's hash. The last request has no body, which a Concord node answers with 400. */
+async function checkBase(deps: BasePeersDeps, peer: BasePeer): Promise<string> {
+  const hash = await hashOf(deps, peer.address);
+  const { status } = await deps.request(peer.address, { method: "POST", path: "/peer" });
+  if (!BASE_STATUSES.has(status)) throw new ConcordError("peer-failed", NO_ROUTE);
+  if (!peer.isLogged) deps.log.write("info", `Peer ${peer.address} speaks only the base protocol`);
+  peer.isBase = peer.isLogged = true;
+  return hash;
 }
 
 function markDirty(peer: BasePeer, key: string): void {
@@ -176,7 +197,7 @@ async function compare(deps: BasePeersDeps, peer: BasePeer): Promise<void> {
   // Reset before reading the hash, so that a push dropped in the meantime triggers another round.
   peer.needsAll = false;
   peer.dirty.clear();
-  const isEqual = (await hashOf(deps, peer.address)) === deps.kv.hash();
+  const isEqual = (await checkBase(deps, peer)) === deps.kv.hash();
   const outcome = isEqual ? "store hashes match, no replication needed" : "store hashes differ, replicating";
   deps.log.write("info", `${peer.address}: ${outcome}`);
   if (!isEqual) await pushAll(deps, peer);

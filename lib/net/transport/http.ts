@@ -9,7 +9,7 @@
  *
  * Pushes and heartbeats use a lasting connection instead, where the peer offers one (stream.ts).
  *
- * A peer without a `/peer` route is a base-protocol node, and its messages are passed to base-peer.ts. With a cluster key, requests are
+ * A message that finds no `/peer` route is passed to base-peer.ts, which decides whether the peer is a base-protocol node. With a cluster key, requests are
  * signed and unsigned responses are rejected (lib/net/auth/signing-session.ts), which excludes base-protocol nodes.
  */
 import { Pool } from "undici";
@@ -51,7 +51,9 @@ export interface TransportListeners {
   moving?(to: string, exchange: number, received: boolean): void;
   /** The peer has closed an idle connection, as an exiting process does. */
   hungUp?(to: string): void;
-  /** Passes on a message for a peer that only supports the base protocol. */
+  /** Whether the peer is known to support only the base protocol, so that it is sent no frames. */
+  isBasePeer?(to: string): boolean;
+  /** Passes on a message for such a peer, or one that has found no `/peer` route. */
   sendToBasePeer(to: string, message: Message): void;
 }
 
@@ -99,7 +101,7 @@ const KEEP_ALIVE_MS = 11_500;
 const KEEP_ALIVE_MS_MAX = 70_000;
 
 /** The statuses returned by a peer without a `/peer` route. */
-const BASE_STATUSES: ReadonlySet<number> = new Set([404, 405, 501]);
+export const BASE_STATUSES: ReadonlySet<number> = new Set([404, 405, 501]);
 
 interface HttpPeer extends Paging {
   readonly pool: Pool;
@@ -111,8 +113,6 @@ interface HttpPeer extends Paging {
   /** The certificates that the pool was opened with. */
   readonly tls: TlsTexts | undefined;
   inFlight: number;
-  /** The last response came from a base-protocol node. */
-  isBase: boolean;
   /** The monotonic time at which bytes last arrived from the peer. */
   lastReceivedMs: number;
   /** The peer has replied with extras (lib/core/wire/extras.ts), so it can also read them. Older nodes never do. */
@@ -169,8 +169,8 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
   };
 
   const deliver = async (to: string, message: Message): Promise<void> => {
+    if (listeners?.isBasePeer?.(to) === true) return listeners.sendToBasePeer(to, message);
     const peer = peerAt(to);
-    if (peer.isBase) return listeners?.sendToBasePeer(to, message);
     if (message.kind === "repair-request" && peer.pages !== undefined) {
       const page = await nextStreamedPage(peer, message);
       if (page === "given up") return;
@@ -193,8 +193,11 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
       request = requestOf(message, peer, options.address);
       response = await attempt();
     }
-    peer.isBase = BASE_STATUSES.has(response.status);
-    if (peer.isBase) return listeners?.sendToBasePeer(to, message);
+    if (BASE_STATUSES.has(response.status)) {
+      // A simple server leaves the frame unread, and would take it for the start of the next request.
+      if (!closed && peers.get(to) === peer) reopen(to);
+      return listeners?.sendToBasePeer(to, message);
+    }
     if (response.status === 204 || (response.status === 503 && response.isBusy === true)) return;
     if (response.status !== 200) return listeners?.unreachable(to, reasonOfResponse(response));
     if (response.rest !== undefined) {
@@ -239,8 +242,6 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
       try {
         return await retryStale(() => exchange(peer, { method, path, ...frame }, onMoving));
       } catch (error) {
-        // The peer may come back as a Concord node, so detect its protocol again.
-        peer.isBase = false;
         throw new ConcordError("peer-failed", reasonOf(error) ?? "no answer in time", { cause: error });
       }
     },
@@ -289,7 +290,7 @@ function openPeer(
   pool.on("disconnect", (_origin, _targets, error) => isHangUp(error) && onHungUp());
   const headers = () => ({ from, ...(session && { authorization: session.authorize({ method: "GET", path: STREAM_PATH, from }) }) });
   const stream = new PeerStream({ url: url.origin + path + STREAM_PATH, tls, timeoutMs, idleMs: KEEP_ALIVE_MS, headers, onHungUp });
-  const peer: HttpPeer = { pool, stream, path, session, tls, inFlight: 0, isBase: false, lastReceivedMs: -Infinity, pages: undefined };
+  const peer: HttpPeer = { pool, stream, path, session, tls, inFlight: 0, lastReceivedMs: -Infinity, pages: undefined };
   return peer;
 }
 

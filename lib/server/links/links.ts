@@ -45,6 +45,7 @@ export function createLinks({ node, httpLinks, keyspace, broker, log, isFilling 
   const memory = createBaseMemory(keyspace);
   const basePeers = createBasePeers({
     ...{ kv: keyspace.copy, memory, log, request, isFilling },
+    hadId: (address) => (node.replica.membership.find(address)?.id ?? "") !== "",
     answered: (from) => node.answeredBase(from),
     receive: (from, message) => node.receive(from, message),
     unreachable: (to, why) => node.unreachable(to, why),
@@ -57,6 +58,7 @@ export function createLinks({ node, httpLinks, keyspace, broker, log, isFilling 
     unreachable: (to, why) => reversePolling.unreachable(to, why),
     hungUp: (to) => node.hungUp(to),
     moving: (to, exchange, received) => node.moving(to, exchange, received),
+    isBasePeer: (to) => basePeers.isBase(to),
     // A peer that uses reverse polls is unreachable, so the server at its address is something else.
     sendToBasePeer(to, message) {
       if (baseRefusal !== undefined) node.unreachable(to, `it is no Concord node, and ${baseRefusal}`);

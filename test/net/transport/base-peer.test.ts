@@ -1,8 +1,8 @@
 /** Concord nodes next to an independent implementation of the base protocol. */
-import { createServer } from "node:http";
+import { createServer, request } from "node:http";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import test from "ava";
+import test, { type ExecutionContext } from "ava";
 import { keygen } from "../../../cmd/commands/keygen.ts";
 import { runCommand } from "../../cmd/terminal.ts";
 import { startForeignNode } from "./foreign-node.ts";
@@ -158,3 +158,80 @@ test("a proxy's 502 is blamed neither on another cluster nor on the peer", async
     t.regex(node.kv.status().peers[0]!.why!, /^it answered 502.*: a proxy may have sent that/);
   }
 });
+
+/** A hub behind a proxy that answers 404 to the requests that `isRefused` names, and a shop that has met it. */
+async function startBehindProxy(t: ExecutionContext) {
+  const [port, folder] = await Promise.all([freePort(), temporaryFolder(t)]);
+  const proxy = { isRefused: (_line: string): boolean => false, passed: [] as string[] };
+  const server = createServer((incoming, outgoing) => {
+    const { method, url: path, headers } = incoming;
+    if (proxy.isRefused(`${method} ${path}`)) return void outgoing.writeHead(404).end();
+    proxy.passed.push(`${method} ${path}`);
+    const onward = request({ port, host: "127.0.0.1", method, path, headers }, (answer) =>
+      answer.pipe(outgoing.writeHead(answer.statusCode!, answer.headers)),
+    );
+    incoming.pipe(onward.on("error", () => outgoing.destroy()));
+  });
+  const address = `http://localhost:${await serveDuring(t, server)}`;
+  const hub = await startTestNode(t, { port, address });
+  const nowhere = `http://localhost:${await freePort()}`;
+  const startShop = () => startTestNode(t, { name: "shop", folder, join: [address], address: nowhere });
+  const shop = await startShop();
+  await Promise.all([put(hub, "deleted", 1), put(hub, "changed", "old")]);
+  await until("the shop has the keys", () => shop.kv.status().keys === 2, [hub, shop]);
+  return { proxy, server, hub, shop, startShop };
+}
+
+for (const [how, restarts, refused] of [
+  ["to everything", false, /./],
+  ["to everything, and the shop restarts", true, /./],
+  ["to frames until the hash has been read", false, /peer/],
+] as const)
+  test(`a proxy that answers 404 ${how} is an outage, and no more`, async (t) => {
+    const { proxy, server, hub, startShop, ...first } = await startBehindProxy(t);
+    proxy.isRefused = (line) => refused.test(line) && !proxy.passed.includes("GET /store/hash");
+    server.closeAllConnections();
+    if (restarts) await first.shop.stop();
+    await hub.kv.write([{ key: "deleted", value: undefined }]);
+    await put(hub, "changed", "new");
+    const shop = restarts ? await startShop() : first.shop;
+    await until("the hub is down", () => shop.lines.some((line) => line.includes(" is down: ")), [shop]);
+    proxy.isRefused = () => false;
+    await until("the nodes agree", () => shop.kv.hash() === hub.kv.hash(), [hub, shop]);
+    t.deepEqual([await read(hub, "deleted"), await read(hub, "changed")], [undefined, "new"]);
+    t.false(...including(proxy.passed, "POST /replicate"));
+    t.false(...someOf(shop.lines, (line) => line.includes("base protocol")));
+  });
+
+test("a member that has passed for a base peer is a Concord node again as soon as /peer answers", async (t) => {
+  const { proxy, server, hub, shop } = await startBehindProxy(t);
+  proxy.isRefused = (line) => line.includes("/peer");
+  server.closeAllConnections();
+  await until(
+    "it passes for one",
+    () => shop.lines.some((line) => line.includes("no replication needed") && proxy.passed.at(-1) === "GET /store/hash"),
+    [shop],
+  );
+  proxy.isRefused = () => false;
+  await shop.kv.write([{ key: "deleted", value: undefined }]);
+  await until("the deletion arrives", () => hub.kv.get("deleted") === undefined, [shop, hub]);
+  t.false(...including(proxy.passed, "POST /replicate"));
+});
+
+for (const restarts of [false, true])
+  test(`a foreign node at the address of a stopped member gets the whole store${restarts ? ", also after a restart" : ""}`, async (t) => {
+    const [ours, folder] = await Promise.all([startTestNode(t), temporaryFolder(t)]);
+    const start = () => startTestNode(t, { folder, peers: [ours.address] });
+    const first = await start();
+    await put(first, "k", "v");
+    await until("the member has the key", () => ours.kv.get("k") !== undefined, [first, ours]);
+    await ours.stop();
+    if (restarts) await first.stop();
+    const node = restarts ? await start() : first;
+    for (const round of ["first", "second"]) {
+      const foreign = await startForeignNode(t, ours.port);
+      await until(`the ${round} foreign node has the key`, () => foreign.data.get("k") === "v", [node]);
+      await foreign.stop();
+    }
+    t.true(...including(node.lines, `Peer ${ours.address} speaks only the base protocol`));
+  });

@@ -20,17 +20,20 @@ type Report = readonly ["receive" | "unreachable" | "base", string, unknown];
 interface Bench {
   readonly transport: HttpTransport;
   readonly reports: Report[];
+  readonly basePeers: Set<string>;
   /** Resolves with the transport's next callback. */
   readonly next: () => Promise<Report>;
 }
 
 function createBench(t: ExecutionContext, timeoutMs = PATIENCE_MS): Bench {
   const reports: Report[] = [];
+  const basePeers = new Set<string>();
   let read = 0;
   const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs });
   transport.attach({
     receive: (from, message) => void reports.push(["receive", from, message]),
     unreachable: (to, why) => void reports.push(["unreachable", to, why]),
+    isBasePeer: (to) => basePeers.has(to),
     sendToBasePeer: (to, message) => void reports.push(["base", to, message.kind]),
   });
   t.teardown(() => transport.close());
@@ -38,7 +41,7 @@ function createBench(t: ExecutionContext, timeoutMs = PATIENCE_MS): Bench {
     await until("a report", () => reports.length > read);
     return reports[read++]!;
   };
-  return { transport, reports, next };
+  return { transport, reports, basePeers, next };
 }
 
 async function startPeer(t: ExecutionContext, listener: RequestListener): Promise<{ readonly url: string; readonly server: Server }> {
@@ -146,21 +149,23 @@ test("an invalid frame or an error response makes the peer unreachable, with the
   t.is((await next())[2], "its answer is too large");
 });
 
-test("a peer without /peer is treated as a base-protocol node until it has been down", async (t) => {
-  let requests = 0;
-  const peer = await startPeer(t, (_incoming, outgoing) => {
-    requests++;
+test("a status code alone makes no base peer: each message tries /peer on a new connection, until the peer is known as one", async (t) => {
+  const ports: unknown[] = [];
+  const peer = await startPeer(t, (incoming, outgoing) => {
+    ports.push(incoming.socket.remotePort);
     outgoing.writeHead(404).end();
   });
-  const { transport, next } = createBench(t);
-  transport.send(peer.url, ping);
-  t.deepEqual(await next(), ["base", peer.url, "ping"]);
-  transport.send(peer.url, ping);
-  t.deepEqual(await next(), ["base", peer.url, "ping"]);
-  t.is(requests, 1, "the second message does not probe /peer again");
+  const { transport, next, basePeers } = createBench(t);
+  for (const isKnown of [false, false, true]) {
+    if (isKnown) basePeers.add(peer.url);
+    transport.send(peer.url, ping);
+    t.deepEqual(await next(), ["base", peer.url, "ping"]);
+  }
+  t.deepEqual([ports.length, new Set(ports).size], [2, 2]);
   peer.server.close();
   peer.server.closeAllConnections();
   await t.throwsAsync(transport.request(peer.url, { method: "GET", path: "/ping" }), { message: "connection refused" });
+  basePeers.clear();
   transport.send(peer.url, ping);
   t.deepEqual(await next(), ["unreachable", peer.url, "connection refused"]);
 });
