@@ -160,3 +160,7 @@ longTest("on a ring, a peer's new process does not inherit the confirmations of 
 longTest("a voter that has just woken from a stall can be handed the role", async (t) => {
   t.is((await simulate(generatePlan(1_798_860_270_061, { primary: "voters" }))).failure, undefined);
 });
+
+test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
+  t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
+});

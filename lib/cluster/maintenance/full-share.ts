@@ -103,9 +103,9 @@ export class FullShare implements Share {
 
   /** Of two marked nodes only the emptier waits, so that a node that has served alone stays ready when a new one joins. */
   #isAhead(member: ClusterMember): boolean {
-    // An older peer does not say. A partial copy may have as many values as its source, if that has deleted some since.
-    const mayBeWhole = member.wholeness?.isWhole ?? this.#hadWaited;
-    return mayBeWhole && !this.#hasCopiedWhole ? member.summary!.count > 0 : this.#hasMore(member);
+    // A node that has waited knows that its copy is partial, and may have as many values as a peer with other data.
+    const needsAny = member.wholeness?.isWhole === true || this.#hadWaited;
+    return needsAny && !this.#hasCopiedWhole ? member.summary!.count > 0 : this.#hasMore(member);
   }
 
   /** The peer's copy is partial, so it is no substitute for the peer's sources. */
