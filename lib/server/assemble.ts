@@ -33,16 +33,17 @@ import type { BrokerAccess } from "../net/mqtt/link.ts";
 import { Pace } from "../core/pace.ts";
 import { stopwatch, afterAtLeast } from "../runtime/clock.ts";
 import { createCronSchedule, createCronTicker } from "../runtime/cron.ts";
+import { readRestoredMembers } from "../storage/backup/members.ts";
 import type { CopiedStorage } from "../storage/backup/online-copy.ts";
 import type { DiskStorage } from "../storage/disk.ts";
 import { withRecoveryAdvice } from "../storage/failure.ts";
-import { writeNodeId } from "../storage/node-id.ts";
 import type { NodeAccess } from "./access.ts";
 import { REFUSING_INBOX, withoutEtcd, type AgreedPlan } from "./agreed/keys.ts";
 import { createBulletin } from "./bulletin.ts";
 import { createCommands, type Commands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
 import type { Forwarding } from "./forwarding/forwarding.ts";
+import { keepIdentity } from "./identity.ts";
 import { createHttpLinks } from "./links/http-links.ts";
 import { createLinks, type Links } from "./links/links.ts";
 import { fillingPartOf, markStorageIn } from "./maintenance/filling.ts";
@@ -50,7 +51,7 @@ import { createLateRecords } from "./maintenance/late-records.ts";
 import { createMaintenance } from "./maintenance/maintenance.ts";
 import { createMayStop } from "./maintenance/may-stop.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
-import { readMembersFile, writeMembersFile } from "./members-file.ts";
+import { readMembersFile } from "./members-file.ts";
 import type { Listeners } from "./listeners.ts";
 import { createMembers } from "./members.ts";
 import type { Modes } from "./modes.ts";
@@ -60,7 +61,7 @@ import { createObserver, type Observer } from "./observability/observer.ts";
 import { createReports } from "./observability/reports.ts";
 import type { NodeData } from "./open-data.ts";
 import { definedOf, primarySettingsOf, type NodeOptions, type ServeOptions } from "./options.ts";
-import type { NodeParts, NodePart } from "./parts.ts";
+import type { NodeParts } from "./parts.ts";
 import { guardDroppedVoters, type DroppedRecord } from "./primary/dropped-voters.ts";
 import type { StoredVoters } from "./primary/voters.ts";
 import { previewChange } from "./preview.ts";
@@ -313,7 +314,7 @@ function createCore(resources: Resources, options: NodeOptions) {
   const fetchesOnDemand = (): boolean => firstCopy?.isIncomplete === true;
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting, fetchesOnDemand);
   const scrubs = createScrubPace(node, pace.rest);
-  parts.add(kv, httpLinks, round, scrubs, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
+  parts.add(kv, httpLinks, round, scrubs, access, keepIdentity(options, replica, log));
   const { filling, completeness, guard } = watchCompleteness(resources, node, options);
   const firstCopy: KeyFetcher | undefined =
     filling && data.ring === undefined && !node.primary
@@ -366,12 +367,14 @@ function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }:
   return { allowed: allowOrigins, trustsOwnMachine: tokenFile === undefined && insecure !== true, address };
 }
 
-function replicaOptionsOf({ name, address, id, peers, voters, parts }: Resources, options: NodeOptions): ReplicaOptions {
+function replicaOptionsOf({ name, address, id, peers, voters, parts, data }: Resources, options: NodeOptions): ReplicaOptions {
   const { pingEveryMs, timeoutMs, join: others = [], cluster, gossipPeers, mqtt, folder } = options;
   const primary = primarySettingsOf(options);
   const joins = others.length > 0;
   const remembered = folder === undefined ? undefined : readMembersFile(folder);
-  const memberOptions = { cluster, gossipPeers, joins, expectsOthers: joins || mqtt !== undefined, remembered };
+  // A ring names its own holders, and voters need no proof.
+  const backedUp = folder === undefined || data.ring !== undefined || voters !== undefined ? undefined : readRestoredMembers(folder);
+  const memberOptions = { cluster, gossipPeers, joins, expectsOthers: joins || mqtt !== undefined, remembered, backedUp };
   return {
     ...REPLICA_DEFAULTS,
     answerTimeoutMs: forSlowLinks(REPLICA_DEFAULTS.answerTimeoutMs, timeoutMs ?? 0),
@@ -387,20 +390,6 @@ function replicaOptionsOf({ name, address, id, peers, voters, parts }: Resources
     isInMemory: folder === undefined && options.storage === undefined,
     isDiscovering: () => parts.isDiscovering,
     ...memberOptions,
-  };
-}
-
-/** Saves the node id and the member list for the next start. */
-function keepIdentity(folder: string, { members }: Replica, log: Log): NodePart {
-  const saveMembers = (): void => writeMembersFile(folder, members.remembered, log);
-  return {
-    onEvent(event) {
-      if (event.kind === "members-changed") saveMembers();
-      if (event.kind === "id-renewed")
-        writeNodeId(folder, event.id).catch((error: unknown) => log.write("warn", `could not save the new node id: ${String(error)}`));
-    },
-    // The list may have changed since the last tick.
-    close: async () => saveMembers(),
   };
 }
 

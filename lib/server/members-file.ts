@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../core/ports.ts";
-import { decodeRemembered, encodeRemembered, type Remembered } from "../core/wire/member-gossip.ts";
+import { decodeRemembered, encodeRemembered, isFromBackup, type Remembered, type SavedMember } from "../core/wire/member-gossip.ts";
 import { writeStateFile } from "./state-file.ts";
 
 export const MEMBERS_FILE = "concord-members.json";
@@ -13,6 +13,11 @@ export function readMembersFile(folder: string): Remembered | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** The current members that the folder's node has met, or has heard of from another. */
+export function membersMetIn(folder: string): SavedMember[] {
+  return readMembersFile(folder)?.members.filter((row) => row.belongs === "here" && !isFromBackup(row)) ?? [];
 }
 
 /** Synchronous: the file has a few hundred bytes per member and rarely changes. */

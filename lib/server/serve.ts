@@ -16,10 +16,10 @@ import { withCopies, type CopiedStorage } from "../storage/backup/online-copy.ts
 import { openDiskStorage } from "../storage/disk.ts";
 import { withRecoveryAdvice } from "../storage/failure.ts";
 import { createMemoryStorage } from "../storage/memory/memory.ts";
-import { readNodeId } from "../storage/node-id.ts";
 import { openAccess, type NodeAccess } from "./access.ts";
 import { planAgreedKeys } from "./agreed/keys.ts";
 import { assemble } from "./assemble.ts";
+import { openNodeId } from "./identity.ts";
 import { listen, type Listeners } from "./listeners.ts";
 import { revokeMayDelete } from "./maintenance/may-stop.ts";
 import { loadModes } from "./modes.ts";
@@ -89,7 +89,6 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const voters = hasFolder && options.voters?.length !== 0 ? await openVoters(folder, storage, options, log) : undefined;
     const policies = new Policies(options.merge);
     const { random } = resources;
-    const id = options.folder === undefined ? undefined : await readNodeId(options.folder, random);
     const storeOptions = { name, digestKey: DEFAULT_DIGEST_KEY, random, recentDeletionsMax: RECENT_DELETIONS_MAX, policies, stopwatch };
     const data = await openData(
       { storage, disk, log, storeOptions: { ...storeOptions, ...(await voters?.storeOptions(storage)) } },
@@ -97,6 +96,7 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     );
     const primary = options.primary || voters !== undefined;
     if (server.sentinelPort !== undefined) checkSentinelPort(primary !== false, data.ring !== undefined);
+    const id = await openNodeId(options, !primary && data.ring === undefined, random, log);
     const settled = { ...options, primary };
     const modes = await loadModes(data, settled);
     const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, ...data, log });

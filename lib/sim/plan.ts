@@ -14,6 +14,8 @@ export interface Plan {
   readonly primary?: PlannedPrimary;
   /** Set for a star: this many of the first nodes are its hubs. */
   readonly hubs?: number;
+  /** Set for a star of shops, whose clients do one of these. */
+  readonly shops?: { readonly carts?: PlannedCarts; readonly traffic?: PlannedTraffic };
   /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
   /** Sorted by time. */
@@ -36,6 +38,24 @@ export interface PlannedNode {
   readonly zone?: { readonly name: string; readonly fromMs: number };
   /** Its `--id`, if that is the name of another machine, which it replaces although that one still runs. */
   readonly replaces?: string;
+  /** Its `--address`, if that does not lead to it. */
+  readonly address?: string;
+}
+
+/** One shop creates carts, and another extends their TTLs. In the end the first adds items to them. */
+export interface PlannedCarts {
+  readonly creator: string;
+  readonly createdMs: number;
+  readonly extender: string;
+  readonly extendedMs: number;
+  readonly addsFromMs: number;
+}
+
+/** Each shop keeps creating hashes with a TTL. */
+export interface PlannedTraffic {
+  readonly fromMs: number;
+  readonly everyMs: number;
+  readonly ttlMs: number;
 }
 
 export interface PlannedRing {
@@ -146,8 +166,11 @@ export interface PlannedPart {
   readonly valueBytes: number;
 }
 
-/** What happens to the data directory while a node is down. `twin`: it is replaced by a copy from another running node. */
-export type DiskFate = "kept" | "empty" | "copy" | "lost-entries" | "flipped-bits" | "broken-record" | "twin";
+/**
+ * What happens to the data directory while a node is down. `twin`: it is replaced by a copy from another running node. `older-twin`: by one
+ * that 0.10.0 has written. `restored`: by a backup, which is the old `copy` without its id and its members.
+ */
+export type DiskFate = "kept" | "empty" | "copy" | "restored" | "lost-entries" | "flipped-bits" | "broken-record" | "twin" | "older-twin";
 
 export type PlannedFault =
   | PlannedFailure
@@ -177,7 +200,17 @@ export type PlannedFault =
       readonly opensAtMs?: number;
       readonly links: readonly (readonly [string, string])[];
     }
-  | { readonly kind: "restart"; readonly atMs: number; readonly node: string; readonly downMs: number; readonly disk: DiskFate }
+  | {
+      readonly kind: "restart";
+      readonly atMs: number;
+      readonly node: string;
+      readonly downMs: number;
+      readonly disk: DiskFate;
+      /** A twin's original. By default the first other node. */
+      readonly from?: string;
+    }
+  /** The node runs on, and refuses all new values. */
+  | { readonly kind: "no-space"; readonly atMs: number; readonly untilMs: number; readonly node: string }
   /** Bits flip in some records of a running node's disk, and a scrub follows later. */
   | {
       readonly kind: "flip-bits";
@@ -266,7 +299,7 @@ export const RING_FAULT_NAMES: readonly FaultName[] = [
 
 export function losesFolder(fault: PlannedFault): boolean {
   if (fault.kind === "failure") return fault.how === "lose-disk";
-  return fault.kind === "restart" && (fault.disk === "empty" || fault.disk === "twin");
+  return fault.kind === "restart" && ["empty", "twin", "older-twin", "restored"].includes(fault.disk);
 }
 
 export function formatFault(fault: PlannedFault): string {

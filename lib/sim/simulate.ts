@@ -7,6 +7,7 @@
 import { Clients } from "./world/clients.ts";
 import { checkCollections, checkNoLeftovers, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
 import { checkExpiringCollections, hasExpiringCollections, scheduleExpiringClients } from "./checks/expiring-collections.ts";
+import { playShops } from "./checks/shops.ts";
 import { playSlidingClients } from "./checks/sliding-ttls.ts";
 import { checkStreamRecords, hasStreamRecords, scheduleStreamClients } from "./checks/stream-records.ts";
 import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts";
@@ -90,7 +91,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   if (hasStreamRecords(plan)) scheduleStreamClients(world, [...machines.values()]);
   if (hasStopQuestions(plan)) scheduleStopQuestions(world, [...machines.values()]);
   const leap = plan.faults.find((fault) => fault.kind === "leap");
-  const checkSliding = leap && playSlidingClients(world, machines, leap.byMs);
+  const checkSliding = plan.shops === undefined ? leap && playSlidingClients(world, machines, leap.byMs) : playShops(world, machines);
   await drain();
   await run(world, plan.endMs);
   faults.heal();

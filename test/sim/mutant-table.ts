@@ -19,6 +19,7 @@ import { PEER_MUTANTS } from "./mutants-of-peers.ts";
 import { PRIMARY_MUTANTS } from "./mutants-of-primary.ts";
 import { REPAIR_MUTANTS, type Mutant } from "./mutants-of-repair.ts";
 import { REVERSE_POLL_MUTANTS } from "./mutants-of-reverse-poll.ts";
+import { SHOP_MUTANTS } from "./mutants-of-shops.ts";
 import { TIME_MUTANTS } from "./mutants-of-time.ts";
 import { TOUCH_MUTANTS } from "./mutants-of-touches.ts";
 
@@ -318,6 +319,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPAIR_MUTANTS,
   ...DAMAGE_MUTANTS,
   ...REVERSE_POLL_MUTANTS,
+  ...SHOP_MUTANTS,
   ...PEER_MUTANTS,
   ...LEAVING_MUTANTS,
   ...MAINTENANCE_MUTANTS,

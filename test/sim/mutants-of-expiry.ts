@@ -11,8 +11,8 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: "a member that is away holds expired collections back for only a month",
     file: "lib/cluster/expiry/horizons.ts",
-    find: "return this.#horizonsMs.get(id) ?? 0;",
-    replace: "return Math.max(this.#horizonsMs.get(id) ?? 0, this.#tickedMs - 30 * 86_400_000);",
+    find: "? horizon.ms : 0;",
+    replace: "? Math.max(horizon.ms, this.#tickedMs - 30 * 86_400_000) : this.#tickedMs - 30 * 86_400_000;",
   },
   {
     name: "only members that are up must give their proof",

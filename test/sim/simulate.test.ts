@@ -135,3 +135,14 @@ test("random streams are reproducible by label, independent and uniform", (t) =>
 test("the deletions that a full repair names do not make it too costly", async (t) => {
   for (const from of [241_893_584, 241_893_593]) t.deepEqual((await runSeeds({ from, count: 1 })).failed, []);
 });
+
+for (const [seed, what, isLong] of [
+  [3_039, "clones of an older folder share an address, and the hub is emptied", false],
+  [3_419, "both hubs are restored, and a new shop joins", true],
+  [3_499, "the hub is full", true],
+] as const)
+  longTestIf(isLong)(`a star of shops passes: ${what}`, async (t) => {
+    const { failure, coverage } = await simulate(generatePlan(seed));
+    t.is(failure, undefined);
+    t.true(...compared(coverage.of("extended-kept") + coverage.of("lapsed-gone"), ">", 0));
+  });

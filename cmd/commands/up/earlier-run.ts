@@ -1,7 +1,7 @@
 /** Compares the flags of `concord up` with what an earlier run has left in the data folder. */
 import { dirname } from "node:path";
 import { readAgreedFolder } from "../../../lib/server/agreed/folder.ts";
-import { readMembersFile } from "../../../lib/server/members-file.ts";
+import { membersMetIn, readMembersFile } from "../../../lib/server/members-file.ts";
 import { EXIT, Failure } from "../../cli/exit.ts";
 import { hasFlag, type NodePlan } from "./plan.ts";
 
@@ -16,7 +16,7 @@ export async function checkEarlierRun(plans: readonly NodePlan[]): Promise<strin
   const agreed = await readAgreedFolder(first.folder).catch(() => undefined);
   if (agreed !== undefined && agreed.stored.length > 0 && !hasFlag(first, "agree"))
     throw new Failure(EXIT.usage, `${subject} with --agree: add that flag again. ${START_AFRESH}`);
-  const members = readMembersFile(first.folder)?.members.filter(({ belongs }) => belongs === "here") ?? [];
+  const members = membersMetIn(first.folder);
   const nodes = Math.max(0, ...members.map(({ name }) => Number(/^node(\d+)$/.exec(name)?.[1] ?? 0)));
   return nodes > plans.length ? [`${subject} with more nodes, which are now down: add --nodes=${nodes}. ${START_AFRESH}`] : [];
 }

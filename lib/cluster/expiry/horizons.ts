@@ -1,6 +1,6 @@
 /**
  * A peer's horizon is a time at which it held nothing that this copy has not seen: that of a ping with an equal summary, or of the last
- * ping before a complete repair. Horizons are kept only in memory.
+ * ping before a complete repair. Horizons are kept only in memory, because a saved one could outlive the data that it vouches for.
  */
 import type { Now } from "../../core/ports.ts";
 import type { Contacts } from "../membership/contacts.ts";
@@ -14,7 +14,7 @@ const PAUSED_AFTER_MS = 5_000;
 
 export class Horizons {
   readonly #contacts: Contacts;
-  readonly #horizonsMs = new Map<string, number>();
+  readonly #horizons = new Map<string, { readonly ms: number; readonly version: number | undefined }>();
   /** When each peer's pushes last did not all arrive. */
   readonly #missedMs = new WeakMap<ClusterMember, number>();
   #repair: { readonly member: ClusterMember; readonly reportedMs: number | undefined } | undefined;
@@ -29,9 +29,10 @@ export class Horizons {
     this.#tickedMs = this.#resumedMs = wallMs;
   }
 
-  /** 0 if there is none. */
+  /** 0 if there is none. It ends when the member's row changes: another process may speak for the id, such as a twin that lags behind. */
   of(id: string): number {
-    return this.#horizonsMs.get(id) ?? 0;
+    const horizon = this.#horizons.get(id);
+    return horizon !== undefined && horizon.version === this.#contacts.versionOf(id) ? horizon.ms : 0;
   }
 
   /** Whether the peer, which is up, may hold writes that are not on their way here. */
@@ -65,11 +66,12 @@ export class Horizons {
   }
 
   clear(): void {
-    this.#horizonsMs.clear();
+    this.#horizons.clear();
     this.#repair = undefined;
   }
 
   #raise({ id }: ClusterMember, reportedMs: number | undefined): void {
-    if (id !== "" && reportedMs !== undefined) this.#horizonsMs.set(id, Math.max(this.of(id), reportedMs - TIME_ERROR_MS));
+    if (id === "" || reportedMs === undefined) return;
+    this.#horizons.set(id, { ms: Math.max(this.of(id), reportedMs - TIME_ERROR_MS), version: this.#contacts.versionOf(id) });
   }
 }

@@ -76,6 +76,10 @@ export class Contacts {
     return absent.length === 0 ? undefined : new Map(absent.map(({ id, contactMs }) => [id, contactMs]));
   }
 
+  versionOf(id: string): number | undefined {
+    return this.#list.find(id)?.version;
+  }
+
   isGone(id: string): boolean {
     return (this.#list.find(id)?.belongs ?? "here") !== "here";
   }
@@ -104,6 +108,14 @@ export class Contacts {
       this.#raise(key, this.#guessed.has(key) ? wallMs : contactMs);
     }
     if (isTimeCertain) this.#guessed.clear();
+  }
+
+  /** Any member may have been in contact until now. */
+  reset(wallMs: number): void {
+    for (const key of this.#contactsMs.keys()) {
+      this.#raise(key, wallMs);
+      this.#guessed.add(key);
+    }
   }
 
   /** The node has sent or requested data. Returns true if its saved contact is outdated by that. */

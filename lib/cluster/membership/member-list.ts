@@ -29,7 +29,12 @@ export interface OwnRow {
 /** The rows of departed members are kept for any time, because a node that was away still lists them as members. */
 const GONE_MAX = 512;
 
+/** An earlier run whose clock was ahead may have left two rows to override: its first, and the one that overrode the run before it. */
+const TWIN_AFTER = 2;
+
 export class MemberList {
+  /** Called with the new row of a node that was a member until now. */
+  onDeparture: (row: SavedMember, wallMs: number) => void = () => undefined;
   readonly #own: () => OwnRow;
   readonly #hasJoined: boolean;
   #version: number;
@@ -38,6 +43,8 @@ export class MemberList {
   readonly #rows = new Map<string, SavedMember>();
   #hash: string | undefined;
   #ids: readonly string[] | undefined;
+  /** How often this node has overridden the row of each other process with its id. */
+  readonly #overridden = new Map<string, number>();
 
   /** `wallMs` is the initial version, so it exceeds that of the previous run. If the clock was set back, a later merge raises it. */
   constructor(own: () => OwnRow, hasJoined: boolean, saved: readonly SavedMember[], wallMs: number) {
@@ -134,8 +141,15 @@ export class MemberList {
     this.#changed();
   }
 
+  /** The row of another running node with this node's id: that process keeps overriding this node's row in return. */
+  twinIn(list: readonly GossipMember[]): GossipMember | undefined {
+    const row = list.find(({ id, belongs, version }) => id === this.#own().id && belongs === "here" && version > this.#version);
+    return row !== undefined && !this.#hasLeft && (this.#overridden.get(row.instance) ?? 0) >= TWIN_AFTER ? row : undefined;
+  }
+
   /** Call after this node's id has changed. */
   renew(): void {
+    this.#overridden.clear();
     this.#changed();
   }
 
@@ -155,6 +169,8 @@ export class MemberList {
   #mergeOwnRow({ version, belongs, instance }: GossipMember): void {
     const isOwn = instance === this.#own().instance && belongs === "here";
     if (this.#hasLeft || version < this.#version || isOwn) return;
+    if (belongs === "here" && this.#overridden.size < MEMBERS_MAX)
+      this.#overridden.set(instance, 1 + (this.#overridden.get(instance) ?? 0));
     this.#version = version + 1;
     this.#changed();
   }
@@ -175,6 +191,7 @@ export class MemberList {
         addresses: mergeAddresses(known.addresses, received.addresses),
         ...(received.isCapable === true && { isCapable: true }),
       });
+    if (isNewer && isGone && known?.belongs === "here") this.onDeparture(this.#rows.get(received.id)!, wallMs);
     return isNewer;
   }
 

@@ -20,20 +20,16 @@ export interface Answer extends Pick<Ping, "name" | "address" | "isPolled"> {
 /** What a node without `--address` advertises, wherever it runs. */
 const LOCALHOST = /^https?:\/\/localhost\b/;
 
-/** Spokes at different sites advertise the same localhost address, and nobody dials it. So only their names tell them apart. */
-export function isOtherSpoke({ address, name }: Pick<Ping, "address" | "name">, member: { readonly name: string }): boolean {
-  return LOCALHOST.test(address) && member.name !== "" && member.name !== name;
-}
-
 /** Returns a clause about the answering node, or undefined if the row's member stays. */
 export function whyReplaced(row: Pick<GossipMember, "id" | "name" | "addresses" | "hasJoined">, answer: Answer): string | undefined {
   const [own] = row.addresses;
   const at = dialledAt(answer.route);
   const isPolled = answer.isPolled === true;
+  // Spokes at different sites may advertise the same address, and nobody dials it. So only their names tell them apart.
+  if (isPolled && row.name !== answer.name) return undefined;
   // An emptied spoke gets a suffixed route if it starts before its last run is seen to be down.
-  const isSuccessor = isPolled && row.id === answer.deadThere && row.name === answer.name;
+  const isSuccessor = isPolled && row.id === answer.deadThere;
   if (!isSuccessor && row.id !== answer.expected && own !== at) return undefined;
-  if (isPolled && isOtherSpoke(answer, row)) return undefined;
   if (answer.hasCoexisted) return undefined;
   if (answer.address === at || answer.address === own) return "advertises its address";
   if (at === own) return LOCALHOST.test(answer.address) && !LOCALHOST.test(at) ? "answers at its address, and has no --address" : undefined;

@@ -16,8 +16,11 @@ import type { Fetch } from "../replica/input.ts";
 import type { Placement } from "../replica/placement.ts";
 import type { Replica } from "../replica/replica.ts";
 
-/** Then the write goes on, as it does on a node that is cut off. */
+/** If a peer leaves a fetch unanswered for this long, all waiting writes go on without it, as on a node that is cut off. */
 const WAIT_MS = 2_000;
+
+/** Fetches in flight per peer. A burst of them would overflow the transport's queue, which also carries the pings and pushes. */
+const LANES = 8;
 
 export interface ExtensionFetchDeps {
   readonly placement: Pick<Placement, "copyOf">;
@@ -30,6 +33,10 @@ export interface ExtensionFetchDeps {
 export class ExtensionFetch {
   readonly #deps: ExtensionFetchDeps;
   readonly #queue = new KeyQueue();
+  readonly #lanes = new KeyQueue();
+  #fetches = 0;
+  /** When each peer last failed to answer in time. */
+  readonly #silentMs = new Map<string, number>();
 
   constructor(deps: ExtensionFetchDeps) {
     this.#deps = deps;
@@ -39,10 +46,9 @@ export class ExtensionFetch {
   delay<T>(writes: readonly { readonly key: EntryKey }[], submit: () => Promise<T>): Promise<T> | undefined {
     if (!writes.some(({ key }) => this.#queue.has(key) || this.#peersToAsk(key).length > 0)) return undefined;
     const keys = writes.map(({ key }) => key);
-    // The wait begins now, and not after the writes that are queued for the same keys.
-    const waited = new Promise<void>((resolve) => this.#deps.later?.(WAIT_MS, resolve));
+    const sinceMs = this.#deps.clock.now().monotonicMs;
     const run = async () => {
-      await Promise.race([waited, Promise.all(keys.flatMap((key) => this.#peersToAsk(key).map((peer) => this.#fetch(key, peer))))]);
+      await Promise.all(keys.flatMap((key) => this.#peersToAsk(key).map((peer) => this.#fetchInTurn(key, peer, sinceMs))));
       // The result is wrapped, so that the next write need not wait for this one to be durable.
       return { result: submit() };
     };
@@ -54,6 +60,16 @@ export class ExtensionFetch {
     if (request.kind !== "read-request" || request.key !== deadlineKey(ownerOf(request.key))) return undefined;
     const sender = this.#deps.membership.findNode({ id: request.extras?.id ?? "", instance: "" });
     return sender?.isSpoke === true ? this.delay([{ key: ownerOf(request.key) }], async () => answer()) : undefined;
+  }
+
+  /** `sinceMs`: when the write arrived. */
+  #fetchInTurn(key: EntryKey, peer: string, sinceMs: number): Promise<void> {
+    const { clock, later } = this.#deps;
+    return this.#lanes.run([`${this.#fetches++ % LANES} ${peer}`], async () => {
+      if ((this.#silentMs.get(peer) ?? -Infinity) > sinceMs || !this.#peersToAsk(key).includes(peer)) return;
+      const waited = new Promise<"silent">((resolve) => later?.(WAIT_MS, () => resolve("silent")));
+      if ((await Promise.race([waited, this.#fetch(key, peer)])) === "silent") this.#silentMs.set(peer, clock.now().monotonicMs);
+    });
   }
 
   /** If the peer has deleted this generation, its entry would only take the deadline away from the members here. */

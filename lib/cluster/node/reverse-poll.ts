@@ -22,7 +22,7 @@ import { entriesBytes } from "../../core/wire/frame.ts";
 import { addressOf, isPolledRoute, polledRoute } from "../../core/peer-routes.ts";
 import { arrivalMsMax, HOLD_MS_MAX } from "../../core/wire/slow-links.ts";
 import { WAIT_MS, type Transport } from "../../core/wire/transport.ts";
-import { isOtherSpoke, type Replica } from "../replica/replica.ts";
+import type { Replica } from "../replica/replica.ts";
 import { Poller, type Answer } from "./poller.ts";
 
 /** The part of the node that this file uses. */
@@ -213,11 +213,14 @@ export class ReversePolling implements Transport {
       routes?.find((route) => isPolledRoute(route) && addressOf(route) === address) ?? polledRoute(address, extras?.id ?? instance);
     // A suffixed name lasts only while a member has it as a route. Otherwise the node would never send anything to this poller.
     if (address === this.#deps.address || this.#deps.membership.find(own) !== undefined) return own;
+    const isSame = (other: { readonly id: string; readonly instance: string }): boolean =>
+      other.instance === instance || (other.id !== "" && other.id === extras?.id);
     const member = this.#deps.membership.find(address);
-    const isKept = member !== undefined && (member.isUp || isOtherSpoke({ address, name }, member));
-    const there = this.#pollerAt(address) ?? (isKept ? member : undefined);
-    const isFree = there === undefined || there.instance === instance || (there.id !== "" && there.id === extras?.id);
-    return isFree ? address : own;
+    // The member decides before the poller, which twins have shared. While it is away, only a node with its name may take its place.
+    if (member !== undefined && isSame(member)) return address;
+    if (member !== undefined && (member.isUp || ![name, ""].includes(member.name))) return own;
+    const poller = this.#pollerAt(address);
+    return poller === undefined || isSame(poller) ? address : own;
   }
 
   /** Nothing shows how far a response has got, so a large one counts as moving for as long as the slowest link would take. */

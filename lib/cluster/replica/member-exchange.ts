@@ -5,7 +5,7 @@
 import type { ReplicaEvent, Output, UnreachedPeer } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import type { Extras } from "../../core/wire/extras.ts";
-import type { Remembered, GossipMember } from "../../core/wire/member-gossip.ts";
+import { isFromBackup, rowFromBackup, type BackedUpMember, type GossipMember, type Remembered } from "../../core/wire/member-gossip.ts";
 import type { Ping } from "../../core/wire/message.ts";
 import { isPolledRoute } from "../../core/peer-routes.ts";
 import { REFUSED } from "../../core/wire/transport.ts";
@@ -42,6 +42,8 @@ export interface MemberExchangeOptions {
   readonly gossipPeers?: number | undefined;
   /** The membership state saved by the previous run. */
   readonly remembered?: Remembered | undefined;
+  /** At the first start of a restored folder: the members that its backup names. */
+  readonly backedUp?: readonly BackedUpMember[] | undefined;
 }
 
 /** The result of processing a peer's ping or pong. */
@@ -96,12 +98,9 @@ export class MemberExchange implements GossipView {
     // A folder under a new name and without peers may be a copy, so it must not contact the original's members. If it is a real member,
     // they will contact it.
     const mayBeCopy = cluster !== "" && cluster !== remembered?.cluster.name && deps.membership.members().length === 0;
-    this.#memberList = new MemberList(
-      () => deps.self,
-      joins || deps.peering.staysMember,
-      mayBeCopy ? [] : (remembered?.members ?? []),
-      now.wallMs,
-    );
+    const rows = remembered?.members ?? pings.backedUp?.map(rowFromBackup) ?? [];
+    const kept = mayBeCopy ? rows.filter(isFromBackup) : rows;
+    this.#memberList = new MemberList(() => deps.self, joins || deps.peering.staysMember, kept, now.wallMs);
     this.#gossip = new ListGossip(deps.self, deps.membership, this.#memberList, pings);
     const parts = { list: this.#memberList, identity: this.#identity, gossip: this.#gossip };
     this.admission = new Admission({ ...deps, ...parts, joins, expectsOthers }, pings.pingEveryMs, now);
@@ -109,6 +108,10 @@ export class MemberExchange implements GossipView {
     restoreMembers(deps.membership, this.#memberList.saved, this.#configured, now);
     if (remembered !== undefined) restoreSupport(deps.membership, remembered);
     this.contacts = new Contacts(deps.membership, this.#memberList, pings.isDiscovering ?? (() => false), now);
+    this.#memberList.onDeparture = ({ id, belongs }, wallMs) => {
+      // Only the lost hub knew when the other sites last called. Doing this at every departure would let dead members fill the disks.
+      if (joins && belongs !== "left" && deps.membership.findNode({ id, instance: "" })?.listed === true) this.contacts.reset(wallMs);
+    };
     this.relays = new Relays(deps.membership, this.#memberList, pings.pingEveryMs);
     const ringOf = (ids: readonly string[]) => (deps.peering.pingsEverybody ? undefined : neighboursOf(deps.self.id, ids, gossipPeers));
     this.neighbours = new Neighbourhood(deps.membership, this.#memberList, this.relays, ringOf);
@@ -220,6 +223,16 @@ export class MemberExchange implements GossipView {
     return outputs;
   }
 
+  /** A node that is known only from a backup has no address, so only its name shows who has taken its place. */
+  #markSucceeded(now: Now): Output[] {
+    const named = this.#memberList.saved.filter((row) => row.belongs === "here" && isFromBackup(row));
+    if (named.length === 0) return [];
+    const names = new Set(this.rows.flatMap((row) => (row.belongs === "here" && !isFromBackup(row) ? row.name : [])));
+    const succeeded = named.filter(({ name }) => names.has(name));
+    for (const { id } of succeeded) this.#memberList.forget(id, "replaced", now.wallMs);
+    return succeeded.map(({ name }) => eventOf({ kind: "peer-replaced", peer: "", name, by: name, why: "has its name in the backup" }));
+  }
+
   /** Whether the sender has left the cluster and this ping only announces that. */
   isLeaving({ instance, extras }: Ping): boolean {
     const row = this.#memberList.find(extras?.id ?? "");
@@ -227,6 +240,7 @@ export class MemberExchange implements GossipView {
   }
 
   onTick(now: Now): Output[] {
+    const succeeded = this.#markSucceeded(now);
     this.#memberList.onTick();
     this.admission.refusals.onTick(now.monotonicMs);
     this.#gossip.onTick();
@@ -235,7 +249,7 @@ export class MemberExchange implements GossipView {
     adoptAbilities(this.#deps.membership, this.#memberList.saved);
     const removed = [...this.#removeGone(now), ...this.#removeFormerSelves(), ...this.relays.onTick(now)];
     this.neighbours.update();
-    return [...removed, ...this.#announceIfChanged(), ...this.admission.reportAlone(now)];
+    return [...succeeded, ...removed, ...this.#announceIfChanged(), ...this.admission.reportAlone(now)];
   }
 
   isPinged(id: string): boolean {
@@ -291,6 +305,11 @@ export class MemberExchange implements GossipView {
     if (unmet !== undefined) this.#remove(unmet);
     const gone = unmet === undefined ? [] : [eventOf({ kind: "peer-gone", peer: unmet.address, name: unmet.name, how: "forgotten" })];
     return [...gone, ...this.#removeGone(now), ...this.#announceIfChanged()];
+  }
+
+  /** Twins that can dial each other meet, as all nodes of a ring or a primary do. Behind NAT, only the list shows them to each other. */
+  twinIn({ extras }: Ping): GossipMember | undefined {
+    return this.hasRelays ? this.#memberList.twinIn(extras?.members?.list ?? []) : undefined;
   }
 
   /** This node has a new id (identity.ts). */

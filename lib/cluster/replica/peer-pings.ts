@@ -125,9 +125,8 @@ export class PeerPings {
   }
 
   onPing(ping: Ping, now: Now): Output[] {
-    const renewed = this.#deps.self.onPeerIds(ping, now);
+    const renewed = this.#renewIfTwin(ping, now);
     const { members } = this.#deps;
-    if (renewed.length > 0) members.onRenewed();
     const gossip = members.onPing(ping, now);
     const mine = this.#summary();
     const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
@@ -143,9 +142,8 @@ export class PeerPings {
 
   /** `from`: the address that was pinged. */
   onPong(from: string, pong: Ping, now: Now): Output[] {
-    const renewed = this.#deps.self.onPeerIds(pong, now);
+    const renewed = this.#renewIfTwin(pong, now);
     const { members } = this.#deps;
-    if (renewed.length > 0) members.onRenewed();
     const gossip = members.onPong(from, pong, now);
     const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
     const refusal = gossip.isForeign ?? this.#deps.older.whyRefused(from, pong);
@@ -198,6 +196,15 @@ export class PeerPings {
     data().onProgress(exchange, now);
     if (isReceiving) membership.find(to)?.detector.onProgress(now.monotonicMs);
     return [];
+  }
+
+  #renewIfTwin(ping: Ping, now: Now): Output[] {
+    const { self, members } = this.#deps;
+    // A twin that sends the message itself has compared the instances, and relies on that verdict.
+    const twin = ping.extras?.id === self.id ? undefined : members.twinIn(ping);
+    const renewed = twin === undefined ? self.onPeerIds(ping, now) : self.renew(twin.name, now);
+    if (renewed.length > 0) members.onRenewed();
+    return renewed;
   }
 
   /** Undefined leaves it to the peer, which forwards a push to all its neighbours in a large cluster. */

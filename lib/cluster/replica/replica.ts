@@ -36,7 +36,6 @@ import type { Load, Placement, PlacementPlan, ScrubStatus } from "./placement.ts
 import { TimeExchange } from "./time-exchange.ts";
 import type { WriteInput } from "./write.ts";
 
-export { isOtherSpoke } from "../membership/replacement.ts";
 export interface ReplicaOptions extends IdentityOptions, MemberExchangeOptions, PingerOptions, CopyOptions {
   /** Addresses of the peers; the node's own may be among them. */
   readonly peers: readonly string[];

@@ -7,6 +7,7 @@
  * A wiped node without peers in its flags cannot tell that it had a cluster. So a founder first waits for a moment, while the members
  * of a ring ping their absent holders each second. If they are cut off for longer, its ring loses when they meet (layout.ts).
  */
+import { isFromBackup } from "../../core/wire/member-gossip.ts";
 import { newIncarnation } from "../../core/data/dot.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { PARTITIONS_DEFAULT } from "../../core/partitions/slots.ts";
@@ -43,7 +44,7 @@ export function whyNotFounding(
   if (silent.length > 0) return `it waits for ${addresses} to answer and to run with --copies; start what is missing, or forget it`;
   if (members.admission.isWaiting) return "it waits for another member";
   const isKnown = (id: string) => id === self.id || live.some((peer) => peer.id === id);
-  const unknown = members.rows.some(({ id, belongs }) => belongs === "here" && !isKnown(id));
+  const unknown = members.rows.some((row) => row.belongs === "here" && !isFromBackup(row) && !isKnown(row.id));
   if (unknown || live.some(({ settledMembers }) => settledMembers !== members.hash)) return "the members are still finding each other";
   const own = claimOf(stores.held().length > 0, stores.partitions);
   const precedes = ({ id, report }: RingPeer): boolean => {

@@ -87,6 +87,18 @@ export interface SavedMember extends GossipMember {
   readonly isDormant?: boolean | undefined;
 }
 
+/** A node that a backup names, because it may hold the same data. */
+export type BackedUpMember = Pick<GossipMember, "id" | "name">;
+
+/** Its row has no address, so nobody dials it. The member's own row has a higher version, and takes its place. */
+export function rowFromBackup({ id, name }: BackedUpMember): SavedMember {
+  return { id, name, instance: id, version: 0, belongs: "here", hasJoined: false, addresses: [], goneMs: 0 };
+}
+
+export function isFromBackup({ addresses }: GossipMember): boolean {
+  return addresses.length === 0;
+}
+
 export interface SavedCluster {
   readonly ids: readonly string[];
   readonly isAlone: boolean;
@@ -103,6 +115,8 @@ export type AddressRecord =
 export interface Remembered {
   readonly cluster: SavedCluster;
   readonly members: readonly SavedMember[];
+  /** The `--id` of that run, if it had one. */
+  readonly name?: string | undefined;
   readonly configured?: readonly AddressRecord[] | undefined;
   /** The highest term of a primary that this node has accepted, if any. */
   readonly term?: number | undefined;
@@ -194,11 +208,12 @@ export function readCluster(reader: ByteReader): ClusterGossip {
 }
 
 /** A few human-readable lines. */
-export function encodeRemembered({ cluster, members, configured, term, primary }: Remembered): string {
+export function encodeRemembered({ cluster, members, name, configured, term, primary }: Remembered): string {
   const rows = members.map((row) => JSON.stringify({ ...row, id: formatIncarnation(row.id), instance: formatIncarnation(row.instance) }));
   const records = configured?.map((record) => (record.fate === "moved" ? { ...record, id: formatIncarnation(record.id) } : record));
   const start =
     (term === undefined ? "{" : `{"term":${term},`) +
+    (name === undefined ? "" : `"name":${JSON.stringify(name)},`) +
     (primary === undefined ? "" : `"primary":"${formatIncarnation(primary)}",`) +
     (records === undefined ? "" : `"configured":${JSON.stringify(records)},\n`);
   return `${start}"cluster":${JSON.stringify({ ...cluster, ids: cluster.ids.map(formatIncarnation) })},"members":[${rows.length === 0 ? "" : `\n${rows.join(",\n")}\n`}]}\n`;
@@ -207,7 +222,7 @@ export function encodeRemembered({ cluster, members, configured, term, primary }
 /** Undefined for invalid text. The node then rediscovers the members from its configured peers. */
 export function decodeRemembered(text: string): Remembered | undefined {
   try {
-    const { cluster, members, configured, term, primary } = JSON.parse(text) as Remembered;
+    const { cluster, members, name: ownName, configured, term, primary } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
       const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers, storesStreams, storesGroups, contactMs, isDormant } =
         row;
@@ -236,6 +251,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
     return {
       cluster: { ids, isAlone: cluster.isAlone === true, ...named },
       members: rows,
+      ...(typeof ownName === "string" && { name: ownName }),
       ...(configured !== undefined && { configured: configured.map(decodeAddressRecord) }),
       ...(Number.isSafeInteger(term) && term! > 0 && { term }),
       ...(primary !== undefined && { primary: charsOf(primary) }),

@@ -19,7 +19,7 @@ import type { Log } from "../../core/ports.ts";
 import { REPORT_BYTES_MAX } from "../../core/wire/extras.ts";
 import { DEFAULT_HOSTNAME } from "../../net/listener/server.ts";
 import type { Publish } from "../bulletin.ts";
-import { readMembersFile } from "../members-file.ts";
+import { membersMetIn } from "../members-file.ts";
 import type { Group } from "../members.ts";
 import type { NodePart } from "../parts.ts";
 import { etcdCertificateWarnings } from "../certificate.ts";
@@ -50,7 +50,7 @@ export async function planAgreement(agree: AgreeOptions, options: NodeOptions & 
   const { folder, peers, join = [], mqtt } = options;
   if (agree.endpoints !== undefined) return () => openExternal(agree);
   const hostname = options.peerHostname ?? options.hostname ?? DEFAULT_HOSTNAME;
-  const hasMet = folder !== undefined && readMembersFile(folder)?.members.some(({ belongs }) => belongs === "here") === true;
+  const hasMet = folder !== undefined && membersMetIn(folder).length > 0;
   const isAlone = peers.length + join.length === 0 && mqtt === undefined && !hasMet && !hasMemberFolder(folder);
   if (isAlone && agree.program === undefined && findProgram("etcd") === undefined) {
     return async ({ log }) => {

@@ -10,7 +10,7 @@ import type { LocalKv } from "../../core/interface/operation.ts";
 import type { Clock, Log, StorageChange } from "../../core/ports.ts";
 import { readAgreedFolder, type AgreedFolder } from "./folder.ts";
 import type { Agreement } from "./agreement.ts";
-import { readMembersFile } from "../members-file.ts";
+import { membersMetIn } from "../members-file.ts";
 import type { NodeOptions } from "../options.ts";
 import type { NodePart } from "../parts.ts";
 
@@ -67,7 +67,7 @@ export async function planAgreedKeys(options: NodeOptions, peers: readonly strin
     throw invalid(`all keys under ${JSON.stringify(outer)} are agreed, and stay so: remove the rule ${inner.prefix}=${inner.policy}`);
   }
   const hasEtcd = agree !== undefined && ((agree.endpoints ?? agree.program) !== undefined || findProgram("etcd") !== undefined);
-  const hasMet = folder !== undefined && readMembersFile(folder)?.members.some(({ belongs }) => belongs === "here") === true;
+  const hasMet = folder !== undefined && membersMetIn(folder).length > 0;
   const plan = { ...inFolder, prefixes, hasMet };
   if (hasEtcd || prefixes.length === 0) return plan;
   const [stored] = inFolder.stored;

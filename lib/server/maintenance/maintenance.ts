@@ -1,4 +1,5 @@
 /** Combines backups and compaction, and exposes them to the routes, the status and the metrics. */
+import { formatIncarnation } from "../../core/data/dot.ts";
 import type { Maintenance } from "../../api/http/operator.ts";
 import type { Rest } from "../../core/pace.ts";
 import type { Clock, Log } from "../../core/ports.ts";
@@ -45,7 +46,9 @@ export function createMaintenance({ node, plan, disk, fail, ...deps }: Maintenan
   if (disk !== undefined) disk.searches.areChecked = () => node.replica.scrubber.isRunning;
   const heal = (): Promise<void> => healDamage(node);
   const caughtUp = new CaughtUp(node.replica);
-  const backups = createBackups({ ...deps, plan, heal, hasCaughtUp: () => caughtUp.isDone });
+  const members = () =>
+    node.replica.members.rows.flatMap(({ id, name, belongs }) => (belongs === "here" ? { id: formatIncarnation(id), name } : []));
+  const backups = createBackups({ ...deps, plan, heal, members, hasCaughtUp: () => caughtUp.isDone });
   const compactions = createCompactions({
     ...deps,
     disk,

@@ -1,4 +1,6 @@
 /** Membership checks: each node knows every other machine exactly once, meets it promptly, and has a unique id. */
+import { addressOf } from "../../core/peer-routes.ts";
+import { SHARED_ADDRESS } from "../generate/shops.ts";
 import type { Machine } from "../world/machine.ts";
 import { machineAt } from "../world/address-aliases.ts";
 import type { World } from "../world/world.ts";
@@ -17,7 +19,7 @@ function upAt({ running }: Machine, answered = false): string[] {
   const members = running?.node.replica.membership.members() ?? [];
   return members
     .filter(({ isUp, ping }) => isUp && !(answered && ping !== undefined))
-    .map(({ route }) => machineAt(route.split("#", 1)[0]!));
+    .map(({ route, name }) => (addressOf(route) === SHARED_ADDRESS ? name : machineAt(addressOf(route))));
 }
 
 /** Without faults, nodes must meet before the next ping round, whatever order they started in. */

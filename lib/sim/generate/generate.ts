@@ -13,6 +13,7 @@ import { generateLeaves, hasLeaves } from "./leaves.ts";
 import { hasLongAbsence, LOSSLESS_FAULTS, LOSSLESS_RING_FAULTS, withLongAbsence } from "./long-absence.ts";
 import { generateFailures } from "./primary.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
+import { hasShops, shopsSizeOf, withShops } from "./shops.ts";
 import { asStar, isStar, STAR_FAULTS, starSizeOf } from "./star.ts";
 import { isUsedSeed, withUsedStore } from "./used-store.ts";
 import { generateVotersPlan } from "./voters.ts";
@@ -35,7 +36,10 @@ export interface PlanLimits {
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   // Seven is prime to the periods of the other special seeds, so each kind sometimes keeps its idle end.
   const endsEarly = seed >= 100 && seed % 7 !== 0;
-  if (isStar(seed) && limits.faults === undefined && limits.nodes === undefined && !limits.ring && !limits.primary) {
+  const mayBeStar = limits.faults === undefined && limits.nodes === undefined && !limits.ring && !limits.primary;
+  if (hasShops(seed) && mayBeStar)
+    return withShops({ ...generateYoungPlan(seed, { ...limits, faults: ["loss", "duplicate"], nodes: shopsSizeOf(seed) }), endsEarly });
+  if (isStar(seed) && mayBeStar) {
     const faults = hasLongAbsence(seed) ? LOSSLESS_FAULTS : STAR_FAULTS;
     const star = asStar({ ...generateYoungPlan(seed, { ...limits, faults, nodes: starSizeOf(seed) }), endsEarly });
     return hasLongAbsence(seed) ? withLongAbsence(star) : star;

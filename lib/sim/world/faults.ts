@@ -59,13 +59,7 @@ export class Faults {
     if (machine === undefined) return;
     switch (fault.kind) {
       case "restart":
-        if (fault.downMs < FAST_MS) coverage.count("fast-restart");
-        this.#stop(machine);
-        machine.alter(
-          fault.disk,
-          [...this.#machines.values()].find((other) => other !== machine),
-        );
-        return events.after(fault.downMs, () => this.#startAgain(machine));
+        return this.#restartWith(machine, fault);
       case "moved":
         coverage.count("moved");
         this.#stop(machine);
@@ -86,7 +80,11 @@ export class Faults {
       case "flip-bits":
         return this.#flipBits(machine, fault.records, fault.scrubAfterMs);
       case "copy":
-        return machine.disk.takeCopy();
+        return machine.takeCopy();
+      case "no-space":
+        machine.disk.refusedBytes = 1;
+        machine.disk.fullUntilMs = fault.untilMs;
+        return;
       case "disk":
         machine.disk.state = fault.how;
         machine.disk.appliesFailing = fault.applied;
@@ -118,6 +116,14 @@ export class Faults {
   restart(machine: Machine, downMs: number): void {
     this.#stop(machine);
     this.#world.events.after(this.#isHealed ? 0 : downMs, () => this.#startAgain(machine));
+  }
+
+  #restartWith(machine: Machine, { downMs, disk, from }: Extract<PlannedFault, { readonly kind: "restart" }>): void {
+    if (downMs < FAST_MS) this.#world.coverage.count("fast-restart");
+    this.#stop(machine);
+    const original = [...this.#machines.values()].find((other) => other !== machine && other.name === (from ?? other.name));
+    machine.alter(disk, original);
+    this.#world.events.after(downMs, () => this.#startAgain(machine));
   }
 
   #onMoved(node: string): void {

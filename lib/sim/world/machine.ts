@@ -9,6 +9,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { LeaveResult } from "../../core/interface/output.ts";
 import { blankRecord, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
 import type { Message } from "../../core/wire/message.ts";
+import { REFUSED } from "../../core/wire/transport.ts";
 import { DOUBT, keyToBytes } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
@@ -18,7 +19,8 @@ import { createKv, type NodeKv } from "../../cluster/kv/kv.ts";
 import { partitionedStores } from "../../cluster/kv/kv-stores.ts";
 import { Node, type NodeDeps } from "../../cluster/node/node.ts";
 import type { ReversePolling } from "../../cluster/node/reverse-poll.ts";
-import type { Remembered } from "../../core/wire/member-gossip.ts";
+import type { BackedUpMember, Remembered } from "../../core/wire/member-gossip.ts";
+import { isRenamedCopy } from "../../cluster/replica/identity.ts";
 import { Replica } from "../../cluster/replica/replica.ts";
 import { MachineClock, type NodeClock } from "./clock.ts";
 import { Disk } from "./disk.ts";
@@ -86,6 +88,9 @@ export class Machine implements Receiver {
   #onLeft: (() => void) | undefined;
   /** Bits have flipped since the last start, possibly in records that the opening scrub had already read. */
   #hitWhileOpening = false;
+  /** The members that the old copy of the disk names, and those that a restore has put into the data directory. */
+  #inCopy: readonly BackedUpMember[] | undefined;
+  #backedUp: readonly BackedUpMember[] | undefined;
   readonly #spelling = new AddressAliases();
 
   constructor(world: World, network: Network, planned: PlannedNode) {
@@ -111,6 +116,7 @@ export class Machine implements Receiver {
     this.disk = new Disk({ nowMs: () => world.events.nowMs, delayMs, after, onGivenUp: () => world.recomputeFates(), ...ring });
     this.disk.undoRowsMax = undoRowsMax;
     world.disks.set(this.name, this.disk);
+    if (planned.address !== undefined) world.addresses.set(this.name, planned.address);
   }
 
   /** The node that runs here, if one does. */
@@ -243,14 +249,22 @@ export class Machine implements Receiver {
     this.#world.log(() => `${this.name} crashes`);
   }
 
+  takeCopy(): void {
+    this.disk.takeCopy();
+    this.#inCopy = this.#running?.node.replica.members.rows.filter(({ belongs }) => belongs === "here");
+  }
+
   /** Changes the data directory of a node that is down. */
   alter(fate: DiskFate, other: Machine | undefined): void {
+    if (fate === "restored") return this.#restore();
+    if (fate === "older-twin") return this.#copyOlder(other);
     if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
     if (!this.#world.mayLoseData(this.name)) return;
     // The manual says to delete the record of a folder that was rolled back.
     if (fate === "empty" || fate === "copy") this.voterRecord &&= blankRecord([]);
     if (fate === "empty" || fate === "twin") for (const id of [this.id, other?.id].slice(0, fate === "twin" ? 2 : 1)) this.#mayGo(id);
     if (fate === "empty") this.disk.empty();
+    if (fate === "empty") this.#backedUp = undefined;
     if (fate === "empty" || fate === "twin" || fate === "copy") this.disk.mark = fate === "twin" ? other!.disk.mark : undefined;
     if (fate === "empty" || fate === "twin") this.clock.forget(other?.clock);
     if (fate === "twin") this.disk.copyFrom(other!.disk);
@@ -266,6 +280,17 @@ export class Machine implements Receiver {
     this.#world.coverage.count(`restart-${fate}`);
     this.#world.onLoss();
     this.#world.log(() => `the folder of ${this.name} is ${fate === "copy" ? "the old copy" : fate} now`);
+  }
+
+  #restore(): void {
+    this.alter("empty", undefined);
+    this.alter("copy", undefined);
+    this.#backedUp = this.#inCopy;
+  }
+
+  #copyOlder(other: Machine | undefined): void {
+    this.alter("twin", other);
+    this.remembered &&= { ...this.remembered, name: undefined };
   }
 
   flipBits(records: number | readonly string[]): number {
@@ -441,20 +466,7 @@ export class Machine implements Receiver {
     checkOpening(this.#world, this, { rebuilt, healed }, fate, this.#hitWhileOpening);
     const lostSomething = this.disk.damaged;
     this.disk.damaged = false;
-    const own = {
-      name: this.#planned.replaces ?? name,
-      voters: this.#voterOptions(),
-      address: this.#address,
-      peers: this.#planned.peers,
-      joins: this.#planned.joins,
-      id: (this.id ??= newIncarnation(random)),
-      remembered: this.remembered,
-      cluster: this.#world.clusterName,
-      isInMemory: isInMemory(this.#world, name),
-      pushEntriesMax: this.#world.plan.primary?.pushEntriesMax,
-      primary: this.#world.plan.primary && { name: "sim", failoverMs: this.#world.plan.primary.failoverMs },
-    };
-    const options = { ...replicaLimits(this.#world.plan.settings), ...own };
+    const options = { ...replicaLimits(this.#world.plan.settings), ...this.#ownOptions(random) };
     const replica = new Replica(data.forReplica, options, random, clock.now(), clock.time);
     const view = data.observe(replica, clock);
     this.#world.onStarted?.(replica);
@@ -470,7 +482,7 @@ export class Machine implements Receiver {
         this.#spelling.onRequest(to, machine, message);
         if ([undefined, to.split("?", 1)[0]].includes(this.#world.addresses.get(machineAt(to))))
           return this.#network.send(name, machine, message);
-        this.#world.events.after(1, () => this.whenAwake(() => this.#running?.node.unreachable(to, "connection refused")));
+        this.#world.events.after(1, () => this.whenAwake(() => this.#running?.node.unreachable(to, REFUSED)));
       },
     };
     const timing = this.#timing();
@@ -508,6 +520,26 @@ export class Machine implements Receiver {
     this.checkStore();
   }
 
+  #ownOptions(random: Prng) {
+    const { primary, ring } = this.#world.plan;
+    const { peers, joins, replaces: name = this.name } = this.#planned;
+    if (primary === undefined && ring === undefined && isRenamedCopy(this.remembered, name, joins === true)) this.id = undefined;
+    return {
+      name,
+      voters: this.#voterOptions(),
+      address: this.#address,
+      peers,
+      joins,
+      id: (this.id ??= newIncarnation(random)),
+      remembered: this.remembered,
+      backedUp: this.#backedUp,
+      cluster: this.#world.clusterName,
+      isInMemory: isInMemory(this.#world, this.name),
+      pushEntriesMax: primary?.pushEntriesMax,
+      primary: primary && { name: "sim", failoverMs: primary.failoverMs },
+    };
+  }
+
   #voterOptions(): VoterOptions | undefined {
     const names = this.#world.plan.primary?.voters?.findLast(({ fromMs }) => fromMs <= this.#world.events.nowMs)?.names;
     if (names !== undefined && this.remembered === undefined) this.voterRecord ??= blankRecord(names);
@@ -518,10 +550,10 @@ export class Machine implements Receiver {
     return this.disk.writeFile(() => (this.voterRecord = record));
   }
 
-  #remember({ members, membership }: Replica): void {
+  #remember({ self, members, membership }: Replica): void {
     const { remembered } = members;
     checkMembersKept(this.#world, this.name, this.remembered, remembered);
-    this.remembered = remembered;
+    this.remembered = { ...remembered, name: self.name };
     const { clusterIds } = this.#world;
     const hasMetAll = membership.members().every(({ listed, instance }) => !listed || instance !== "");
     for (const id of members.cluster.ids) if (!clusterIds.has(id)) clusterIds.set(id, hasMetAll);

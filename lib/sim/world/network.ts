@@ -8,7 +8,7 @@ import { decodeSiblings } from "../../core/data/codec.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import { decodeFrame, encodeFrame, FRAME_BYTES_MAX } from "../../core/wire/frame.ts";
 import { isStreamed, rowOf, type CopyMessage, type Message } from "../../core/wire/message.ts";
-import { WAIT_MS } from "../../core/wire/transport.ts";
+import { REFUSED, WAIT_MS } from "../../core/wire/transport.ts";
 import type { Disk } from "./disk.ts";
 import { StreamedRepairs } from "./streamed-repairs.ts";
 import type { PlannedFault } from "../plan.ts";
@@ -171,7 +171,7 @@ export class Network {
       this.traffic.set(end, { frames: frames + 1, bytes: bytes + frame.length });
     }
     const cut = this.#cutOf(from, to);
-    if (cut?.refuses === true && isRequest) events.after(1, () => this.#receivers.get(from)?.unreachable(to, "connection refused"));
+    if (cut?.refuses === true && isRequest) events.after(1, () => this.#receivers.get(from)?.unreachable(to, REFUSED));
     if (cut !== undefined) return coverage.count(cut.shape);
     const link = this.#linkOf(from, to);
     if (this.#hits("loss", link)) return coverage.count("loss");
@@ -227,7 +227,7 @@ export class Network {
     // A machine that is off stays silent; one whose process is not running refuses the connection.
     if (!this.#linkOf(to, from).prng.chance(0.5)) return;
     this.#world.coverage.count("unreachable");
-    this.#receivers.get(from)?.unreachable(to, "connection refused");
+    this.#receivers.get(from)?.unreachable(to, REFUSED);
   }
 
   /** Fails the run if the message reveals a write that is not durable at its sender. */

@@ -38,7 +38,7 @@ interface Recipient {
 
 export function createReversePolls({ machine, network, transport, replica, node, later, pingEveryMs }: ReversePollDeps): ReversePolling {
   return new ReversePolling({
-    address: machine.name,
+    address: replica.self.address,
     transport,
     poll: (to, message, waits, onResult) => network.poll(machine.name, to, message, waits, (polled) => later(0, () => onResult(polled))),
     node: {

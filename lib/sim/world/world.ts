@@ -71,7 +71,7 @@ export class World {
     this.plan = plan;
     // If several nodes lose their folders, no node may remember the cluster. The manual recommends a name for that case.
     const losses = plan.faults.filter(losesFolder);
-    this.clusterName = losses.length > (plan.ring === undefined ? 1 : 0) ? "sim" : "";
+    this.clusterName = losses.length > (plan.ring === undefined && plan.shops === undefined ? 1 : 0) ? "sim" : "";
     this.prng = new Prng(`run ${plan.seed}`);
     this.lifetimes = new Lifetimes(this);
     this.transcript = withTranscript ? [] : undefined;

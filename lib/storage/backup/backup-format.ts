@@ -27,6 +27,8 @@ import type { StorageChange } from "../../core/ports.ts";
 import { hasChunkRow } from "../chunk-rows.ts";
 import { hasNewKindRow } from "../new-kinds.ts";
 import { STORAGE_KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../lmdb/record.ts";
+import type { BackedUpMember } from "../../core/wire/member-gossip.ts";
+import { membersIn } from "./members.ts";
 
 const FIRST_LINE = Buffer.from("Concord backup 1\n");
 const HEAD_BYTES = 16;
@@ -64,6 +66,8 @@ export interface About {
   readonly format: number;
   /** Why the node's copy may have been outdated. */
   readonly warning?: string;
+  /** The members at that time, with hexadecimal ids (members.ts). 0.10.0 neither writes nor reads them. */
+  readonly members?: readonly BackedUpMember[];
 }
 
 const deflate = promisify<Buffer, { readonly level: number }, Buffer>(deflateRaw);
@@ -241,9 +245,9 @@ function checkFirstLine(line: Buffer): void {
 }
 
 function aboutIn(content: Buffer): About {
-  const { node, begun, format, warning } = parse<Partial<About>>(content);
+  const { node, begun, format, warning, members } = parse<Partial<About>>(content);
   if (typeof node !== "string" || typeof begun !== "string" || !Number.isSafeInteger(format)) throw damaged("its header is incomplete");
-  return { node, begun, format: format!, ...(typeof warning === "string" && { warning }) };
+  return { node, begun, format: format!, ...(typeof warning === "string" && { warning }), ...(members && { members: membersIn(members) }) };
 }
 
 function isStreamRow({ key, value }: StorageChange): boolean {

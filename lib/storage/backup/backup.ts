@@ -6,7 +6,7 @@
 import type { Rest } from "../../core/pace.ts";
 import type { StorageChange } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
-import { PARTITIONED_BACKUP, PieceWriter, UNPARTITIONED_BACKUP } from "./backup-format.ts";
+import { PARTITIONED_BACKUP, PieceWriter, UNPARTITIONED_BACKUP, type About } from "./backup-format.ts";
 import { nextRound } from "../next-round.ts";
 import type { CopiedStorage, RunningCopy } from "./online-copy.ts";
 
@@ -17,6 +17,7 @@ export interface BackupOptions {
   readonly nowMs: number;
   /** Stored in the file, for whoever restores it. */
   readonly warning?: string | undefined;
+  readonly members?: () => NonNullable<About["members"]>;
   /** Throws if the storage must not be copied. Called with each part, because the backup has the state at the last one. */
   readonly check?: () => void;
   /** Aborting it ends the backup with the signal's reason. */
@@ -38,7 +39,8 @@ const HEALED_MAX = 3;
 export async function* backupOf(options: BackupOptions, writer = new PieceWriter()): AsyncGenerator<Buffer, void, void> {
   const { name, nowMs, stopping, clusterRows, warning } = options;
   const format = clusterRows === undefined ? UNPARTITIONED_BACKUP : PARTITIONED_BACKUP;
-  yield writer.about({ node: name, begun: new Date(nowMs).toISOString(), format, ...(warning !== undefined && { warning }) });
+  const members = options.members && { members: options.members() };
+  yield writer.about({ node: name, begun: new Date(nowMs).toISOString(), format, ...(warning !== undefined && { warning }), ...members });
   // First, because etcd keeps a revision only for a while.
   for await (const rows of options.agreedRows?.() ?? []) {
     stopping.throwIfAborted();

@@ -14,6 +14,7 @@ import { RESTORED_AGREED_FILE, setFeatures } from "../folder.ts";
 import { hasChunkRow } from "../chunk-rows.ts";
 import { hasNewKindRow } from "../new-kinds.ts";
 import { Contents, type BackupReport } from "./contents.ts";
+import { RESTORED_MEMBERS_FILE } from "./members.ts";
 import { checkSpace, createFolder } from "./new-folder.ts";
 import { syncFile } from "../fsync.ts";
 import { openLmdbStorage } from "../lmdb/lmdb.ts";
@@ -70,10 +71,11 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
     const storage = await openLmdbStorage({ folder: unfinished, isLoading: true });
     await writeRows(pieces(), storage).finally(() => storage.close());
     await setFeatures(unfinished, { hasNewKinds: loaded.hasNewKinds, hasChunkRows: loaded.hasChunkRows });
-    if (loaded.agreed === undefined) return [];
+    const files = await keepMembers(unfinished, loaded.about);
+    if (loaded.agreed === undefined) return files;
     await append(agreedFile, loaded.agreed.end());
     await syncFile(agreedFile);
-    return [RESTORED_AGREED_FILE];
+    return [...files, RESTORED_AGREED_FILE];
   });
   return { ...contents.report(), rows: loaded.rows };
 }
@@ -108,6 +110,15 @@ async function note({ about, rows, agreed }: Piece, loaded: Loaded, agreedFile: 
     await append(agreedFile, loaded.agreed.about(loaded.about!));
   }
   await append(agreedFile, loaded.agreed.agreed(agreed));
+}
+
+/** Resolves with the files that it has written. */
+async function keepMembers(folder: string, about: About | undefined): Promise<string[]> {
+  if (about?.members === undefined) return [];
+  const file = join(folder, RESTORED_MEMBERS_FILE);
+  await append(file, Buffer.from(`${JSON.stringify(about.members)}\n`));
+  await syncFile(file);
+  return [RESTORED_MEMBERS_FILE];
 }
 
 function append(file: string, bytes: Buffer): Promise<void> {

@@ -1,0 +1,47 @@
+/** Planted bugs that only a star of shops shows (lib/sim/generate/shops.ts). Each undoes one rule. */
+import type { Mutant } from "./mutants-of-repair.ts";
+
+export const SHOP_MUTANTS: readonly Mutant[] = [
+  {
+    name: "shops: a poller replaces a member with another name",
+    file: "lib/cluster/membership/replacement.ts",
+    find: "if (isPolled && row.name !== answer.name) return undefined;",
+    replace: "",
+  },
+  {
+    name: "shops: twins that cannot meet keep one id",
+    file: "lib/cluster/membership/member-list.ts",
+    find: ">= TWIN_AFTER ? row : undefined",
+    replace: ">= Infinity ? row : undefined",
+  },
+  {
+    name: "shops: a restored hub knows no members",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: "mayBeCopy ? rows.filter(isFromBackup) : rows",
+    replace: "mayBeCopy ? [] : rows",
+  },
+  {
+    name: "shops: a spoke's contacts outlast its hub",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: 'if (joins && belongs !== "left"',
+    replace: 'if (joins && belongs === "left"',
+  },
+  {
+    name: "shops: a spoke starts an expired hash afresh without asking its hub",
+    file: "lib/cluster/replica/copy.ts",
+    find: "(member.isHub || this.#horizons.lagsBehind(member, now))",
+    replace: "this.#horizons.lagsBehind(member, now)",
+  },
+  {
+    name: "shops: a hub answers for a deadline without asking a spoke that has just returned",
+    file: "lib/cluster/node/extension-fetch.ts",
+    find: "sender?.isSpoke === true ?",
+    replace: "sender?.isHub === true ?",
+  },
+  {
+    name: "shops: a hub leaves the expired collections to their writers",
+    file: "lib/cluster/expiry/collection-sweep.ts",
+    find: " || (hasPaused && this.#hasSpokes())",
+    replace: "",
+  },
+];
