@@ -82,9 +82,9 @@ export interface Storage extends StorageReader {
   rangeBack?(from: StorageKey, to: StorageKey, limit: number): StoragePage;
   /**
    * Counts about `limit` keys from the start of the range, without reading values, and returns where to continue. An engine omits this if
-   * it is no faster than `range`.
+   * it is no faster than `range`. An engine that knows a count without passing the keys may go far beyond `limit`, but not beyond `max`.
    */
-  count?(from: StorageKey, to: StorageKey, limit: number): StorageCount;
+  count?(from: StorageKey, to: StorageKey, limit: number, max?: number): StorageCount;
   write(batch: StorageBatch): Promise<void>;
   /** Waits for pending writes, then releases the folder. Idempotent. */
   close(): Promise<void>;

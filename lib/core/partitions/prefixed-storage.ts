@@ -20,7 +20,7 @@ class DamagedPartitionError extends DamagedRecordError {
 export class PrefixedStorage implements Storage {
   readonly partition: Partition;
   readonly rangeBack?: (from: StorageKey, to: StorageKey, limit: number) => StoragePage;
-  readonly count?: (from: StorageKey, to: StorageKey, limit: number) => StorageCount;
+  readonly count?: (from: StorageKey, to: StorageKey, limit: number, max?: number) => StorageCount;
   readonly #below: Storage;
   readonly #prefix: string;
 
@@ -32,8 +32,8 @@ export class PrefixedStorage implements Storage {
     if (below.rangeBack !== undefined)
       this.rangeBack = (from, to, limit) => this.#page(() => below.rangeBack!(prefix + from, prefix + to, limit));
     if (below.count !== undefined)
-      this.count = (from, to, limit) => {
-        const { count, next } = below.count!(prefix + from, prefix + to, limit);
+      this.count = (from, to, limit, max) => {
+        const { count, next } = below.count!(prefix + from, prefix + to, limit, max);
         return { count, next: next?.slice(PREFIX_BYTES) };
       };
   }

@@ -9,6 +9,7 @@ import type { Storage, StorageKey, StoragePage, StorageReader } from "../ports.t
 
 export type Row = StoragePage["rows"][number];
 export type RowOrDamage = Row | DamagedRecordError;
+export type Ranges = Pick<Storage, "range" | "rangeBack">;
 
 const STEP_ROWS_MAX = 1_024;
 
@@ -63,7 +64,7 @@ function readRows(reader: StorageReader, from: StorageKey, to: StorageKey, limit
 
 /** All rows of a range, including damaged ones. `wanted`: the number of rows still needed. Reads grow larger if the caller skips many. */
 export function* rowsIn(
-  storage: Storage,
+  storage: Ranges,
   from: StorageKey,
   to: StorageKey,
   isBack: boolean,
@@ -93,7 +94,7 @@ export function pageOf(walk: (wanted: () => number) => Iterable<RowOrDamage>, li
   return { rows, more: false };
 }
 
-export function readPage(storage: Storage, from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage {
+export function readPage(storage: Ranges, from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage {
   if (!isBack) return storage.range(from, to, limit);
   assert(storage.rangeBack !== undefined, "the storage supports rangeBack");
   return storage.rangeBack(from, to, limit);
@@ -105,7 +106,7 @@ export function after(key: StorageKey): StorageKey {
 }
 
 function rowsUpToDamage(
-  storage: Storage,
+  storage: Ranges,
   from: StorageKey,
   to: StorageKey,
   limit: number,

@@ -12,7 +12,7 @@ import type { Storage, StorageBatch, StorageCount, StorageKey, StoragePage } fro
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
 import { after, pageOf, rowsIn, valueAt, type RowOrDamage } from "../../core/rows/walk.ts";
-import { checkLimit, checkRows } from "../lmdb/record.ts";
+import { checkLimit, checkRows, type KeyedStorage } from "../lmdb/record.ts";
 import {
   areInOneBlock,
   Block,
@@ -36,7 +36,7 @@ const INDEX_CODE = INDEX.charCodeAt(0);
 export class LeanStorage implements Storage {
   /** The index has one row per dot. */
   readonly hasOldIndex: boolean;
-  readonly #below: Storage;
+  readonly #below: KeyedStorage;
   readonly #origins: Origins;
   /** The last write. A block is read before it is changed, so each write waits for the one before it. */
   #writing: Promise<void> | undefined;
@@ -45,7 +45,7 @@ export class LeanStorage implements Storage {
    * `below` must support `rangeBack` and `count`, and have no other writer. `isLoading`: the storage is new, and is filled in key order.
    * LMDB then fills its pages completely, unless a row lies beyond the end, as the second copy of an origin would.
    */
-  constructor(below: Storage, isLoading = false) {
+  constructor(below: KeyedStorage, isLoading = false) {
     this.#below = below;
     this.#origins = new Origins(below, isLoading);
     this.hasOldIndex = hasOldIndex(below);
@@ -74,8 +74,7 @@ export class LeanStorage implements Storage {
   }
 
   count(from: StorageKey, to: StorageKey, limit: number): StorageCount {
-    if (!mayHoldIndex(from, to) && !ORIGIN_PREFIXES.some((prefix) => from < prefixEnd(prefix) && prefix < to))
-      return this.#below.count!(from, to, limit);
+    if (hasStoredKeys(from, to)) return this.#below.count!(from, to, limit);
     checkLimit(limit);
     let count = 0;
     for (const { key } of this.#rows(from, to, false, () => limit + 1 - count)) {
@@ -83,6 +82,10 @@ export class LeanStorage implements Storage {
       count++;
     }
     return { count, next: undefined };
+  }
+
+  keys(from: StorageKey, to: StorageKey, limit: number): StoragePage {
+    return this.#below.keys !== undefined && hasStoredKeys(from, to) ? this.#below.keys(from, to, limit) : this.range(from, to, limit);
   }
 
   async write(batch: StorageBatch): Promise<void> {
@@ -174,6 +177,11 @@ function* rowsOfBlock(stored: RowOrDamage, isBack: boolean): Generator<RowOrDama
     yield value === "damaged" ? new DamagedRecordError(key) : { key, value };
   }
   return undefined;
+}
+
+/** Whether the file has the same keys in this range as the store. */
+function hasStoredKeys(from: StorageKey, to: StorageKey): boolean {
+  return !mayHoldIndex(from, to) && !ORIGIN_PREFIXES.some((prefix) => from < prefixEnd(prefix) && prefix < to);
 }
 
 function mayHoldIndex(from: StorageKey, to: StorageKey): boolean {

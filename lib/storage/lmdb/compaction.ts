@@ -19,10 +19,11 @@ import { diskBytes } from "./free-space.ts";
 import { readUsage, type FileUsage } from "./free-pages.ts";
 import { DATA_FILE } from "./probe.ts";
 import { reserveLeft } from "./reserve.ts";
+import type { KeyedStorage } from "./record.ts";
 import { withCopies, type RunningCopy } from "../backup/online-copy.ts";
 
 /** One open LMDB database. */
-export interface LmdbHandle extends Storage {
+export interface LmdbHandle extends KeyedStorage {
   /** A read or write has found the tree damaged. */
   readonly isDamaged: () => boolean;
   readonly hasOldIndex: boolean;
@@ -36,7 +37,7 @@ export interface Searches {
 /** Awaited after each slice (core/pace.ts), with the number of rows that it has read. */
 type AfterSlice = (tookMs: number, rows: number) => Promise<void>;
 
-export interface CompactableStorage extends Storage {
+export interface CompactableStorage extends KeyedStorage {
   readonly searches: Searches;
   /** Rejects with `disk-full`, with `overloaded` if a compaction is running, or with the storage's error. The data is unchanged then. */
   readonly compact: (stopping: AbortSignal, rest?: AfterSlice) => Promise<Compaction>;
@@ -168,6 +169,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     range: (from, to, limit) => lmdb.range(from, to, limit),
     rangeBack: (from, to, limit) => lmdb.rangeBack!(from, to, limit),
     count: (from, to, limit) => lmdb.count!(from, to, limit),
+    keys: (from, to, limit) => lmdb.keys!(from, to, limit),
     async write(batch) {
       while (gate !== undefined) await gate;
       const written = storage.write(batch);

@@ -42,6 +42,8 @@ export interface LmdbStorageOptions {
 /** For this many rows, checksums take 2 ms and the puts take 4 ms, so they run in separate tasks. */
 const LONG_ROWS = 2_000;
 
+const NO_VALUE = new Uint8Array(0);
+
 /** Only the node's user may access the data. */
 const FILE_MODE = 0o600;
 
@@ -220,6 +222,7 @@ function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string,
       checkLimit(limit);
       return read(() => countRows(database, current.transaction, from, to, limit));
     },
+    keys: (from, to, limit) => read(() => getKeys(database, current.transaction, from, to, limit)),
     async write(batch) {
       checkOpen();
       const sealed = sealBatch(RowPack.of(batch));
@@ -282,6 +285,12 @@ function rawReader(database: Database, reading: Reading): RawReader {
       transaction,
     } as RangeOptions);
   return { get: (key) => database.get(key, reading), keys };
+}
+
+function getKeys(database: Database, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StoragePage {
+  const rows: Row[] = [];
+  for (const key of database.getKeys({ start: from, end: to, limit: limit + 1, transaction })) rows.push({ key, value: NO_VALUE });
+  return { rows: rows.slice(0, limit), more: rows.length > limit };
 }
 
 /** lmdb skips the keys natively, without copying them. */

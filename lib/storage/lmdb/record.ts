@@ -12,8 +12,14 @@ import { DamagedRecordError, printableKey } from "../../core/rows/damaged.ts";
 import { assert } from "../../core/errors.ts";
 import type { Memory } from "../../core/data/byte-views.ts";
 import { uint32At } from "../../core/data/bytes.ts";
-import type { StorageBatch, StorageKey } from "../../core/ports.ts";
+import type { Storage, StorageBatch, StorageKey, StoragePage } from "../../core/ports.ts";
 import { ROW_HEAD_BYTES, RowPack } from "../../core/rows/row-pack.ts";
+
+/** A storage of such records. */
+export interface KeyedStorage extends Storage {
+  /** Like `range`, but the values may be empty, and are then neither read nor checked. */
+  keys?(from: StorageKey, to: StorageKey, limit: number): StoragePage;
+}
 
 /** LMDB's key limit with 4 kB pages, minus a margin for later formats. */
 export const STORAGE_KEY_BYTES_MAX = 1_900;

@@ -6,7 +6,7 @@
  */
 import { firstAtOrAfter } from "../../core/data/bytes.ts";
 import { assert } from "../../core/errors.ts";
-import type { StorageKey } from "../../core/ports.ts";
+import type { StorageCount, StorageKey } from "../../core/ports.ts";
 
 export interface KeyPage {
   readonly keys: readonly StorageKey[];
@@ -23,6 +23,8 @@ export interface KeyOrder {
   page(from: StorageKey, to: StorageKey, limit: number): KeyPage;
   /** Like `page`, in descending order. */
   pageBack(from: StorageKey, to: StorageKey, limit: number): KeyPage;
+  /** Counts at most `max` keys, by adding up the lengths of blocks. */
+  count(from: StorageKey, to: StorageKey, max: number): StorageCount;
 }
 
 /** Insertion moves half a block, the list of blocks has n / 512 elements: both stay cheap up to tens of millions of keys. */
@@ -53,6 +55,21 @@ export function createKeyOrder(): KeyOrder {
         more = addPageBack(lists[first] ?? [], from, to, limit, keys);
       }
       return { keys, more };
+    },
+    count(from, to, max) {
+      let count = 0;
+      for (const blocks of from < to ? lists.slice(from.charCodeAt(0), to.charCodeAt(0) + 1) : []) {
+        const first = blockAt(blocks, from);
+        const last = Math.min(blockAt(blocks, to), blocks.length - 1);
+        for (let at = first; at <= last; at++) {
+          const block = blockOf(blocks, at);
+          const start = at === first ? firstAtOrAfter(block, from) : 0;
+          const end = at === last ? firstAtOrAfter(block, to) : block.length;
+          if (count + end - start > max) return { count: max, next: block[start + max - count] };
+          count += end - start;
+        }
+      }
+      return { count, next: undefined };
     },
   };
 }

@@ -82,6 +82,12 @@ export function createMemoryStorage({ bytesMax = Number.POSITIVE_INFINITY }: Mem
       return pageOf(order.pageBack(from, to, limit));
     },
 
+    count(from, to, limit, max = Infinity) {
+      checkOpen();
+      checkLimit(limit);
+      return order.count(from, to, max);
+    },
+
     async write(batch) {
       checkOpen();
       checkRows(batch);

@@ -9,13 +9,14 @@
  * row, and the last part restores it. If the WAL is lost in between, the store is rebuilt from its entries. On a
  * partitioned node, each changed partition has a keystone of its own.
  */
-import type { Storage, StorageBatch, StorageChange, StorageKey } from "../../core/ports.ts";
+import type { StorageBatch, StorageChange, StorageKey } from "../../core/ports.ts";
+import type { KeyedStorage } from "../lmdb/record.ts";
 import type { Memtable } from "./memtable.ts";
 import { nextRound } from "../next-round.ts";
 
 export interface CheckpointTarget {
   /** The LMDB storage. It has no other writer. */
-  readonly below: Storage;
+  readonly below: KeyedStorage;
   /** Whether a batch of this size fits on the disk. Default: always. */
   readonly hasSpace?: (changes: number, valueBytes: number) => boolean;
   /** Whether a new value fits beside the bytes that await a checkpoint, and leaves space for deletions. Default: always. */

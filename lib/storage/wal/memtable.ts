@@ -64,9 +64,11 @@ export class Memtable {
     return isIndexKey(key) ? this.#indexOf(key).knows(key) : this.#table.find(key) !== NO_ROW;
   }
 
-  apply(batch: RowPack): void {
+  /** `beforeRow` sees the table with all earlier rows of the batch. */
+  apply(batch: RowPack, beforeRow?: (batch: RowPack, row: number) => void): void {
     const table = this.#table;
     for (let row = 0; row < batch.end; row = batch.after(row)) {
+      beforeRow?.(batch, row);
       const isPrefixed = batch.prefixBytes(row) > 0;
       this.#kinds[isPrefixed ? PARTITIONED_CODE : batch.kindOf(row)] = 1;
       if (isPrefixed) this.#prefixedKinds[batch.kindOf(row)] = 1;

@@ -3,12 +3,10 @@
  *
  * A damaged row that a newer row replaces is skipped, because overwriting is how damage is repaired.
  */
-import type { Storage, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
-import { after, pageOf, readPage, rowsIn, type RowOrDamage } from "../../core/rows/walk.ts";
+import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
+import { after, pageOf, readPage, rowsIn, type Ranges, type RowOrDamage } from "../../core/rows/walk.ts";
+import type { KeyedStorage } from "../lmdb/record.ts";
 import type { KeysWanted, Memtable } from "./memtable.ts";
-
-/** Each memtable key costs one lookup in the storage; this many take a few milliseconds. */
-const COUNTED_ABOVE_MAX = 2_000;
 
 /** Passing fewer rows than this is not worth remembering. */
 const SHADOWED_ROWS_MIN = 8;
@@ -42,13 +40,13 @@ export class ShadowedRuns {
 }
 
 export class Overlaid {
-  readonly #below: Storage;
+  readonly #below: KeyedStorage;
   readonly #tables: readonly Memtable[];
   readonly #hidden: readonly StorageKey[];
   readonly #shadowed: ShadowedRuns;
 
   /** `tables`: newest first. `hidden`: storage keys that no range includes. */
-  constructor(below: Storage, tables: readonly Memtable[], hidden: readonly StorageKey[], shadowed = new ShadowedRuns()) {
+  constructor(below: KeyedStorage, tables: readonly Memtable[], hidden: readonly StorageKey[], shadowed = new ShadowedRuns()) {
     this.#below = below;
     this.#tables = tables;
     this.#hidden = hidden;
@@ -59,23 +57,23 @@ export class Overlaid {
   page(from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage {
     if (!this.#tables.some((table) => table.mayKnow(from, to)) && !this.#hidden.some((key) => from <= key && key < to))
       return readPage(this.#below, from, to, limit, isBack);
-    return pageOf((wanted) => this.#rows(from, to, isBack, wanted), limit);
+    return pageOf((wanted) => this.#rows(this.#below, from, to, isBack, wanted), limit);
   }
 
-  /** The storage's own count, corrected by the additions and removals in the memtables. */
+  /** Counts exactly `limit` rows, unless the range has fewer. The storage counts by itself up to the first key that the memtables know. */
   count(from: StorageKey, to: StorageKey, limit: number): StorageCount {
-    const above: StorageKey[] = [];
-    for (const key of this.#keysAbove(from, to, { withRemoved: true })) if (above.push(key) > COUNTED_ABOVE_MAX) break;
-    // With too many memtable keys, this part ends before the first key that is left out.
-    const cut = above[COUNTED_ABOVE_MAX] ?? to;
-    const counted = this.#below.count!(from, cut, limit);
-    const end = counted.next ?? cut;
-    let { count } = counted;
-    for (const key of new Set([...this.#hidden, ...above])) {
-      if (key < from || key >= end) continue;
-      count += (this.#valueAbove(key) === undefined ? 0 : 1) - this.#below.count!(key, after(key), 1).count;
+    const below = this.#below;
+    const mustMerge = below.count === undefined || this.#hidden.some((key) => from <= key && key < to);
+    const cut = mustMerge ? from : (this.#keysAbove(from, to, { withRemoved: true }).next().value ?? to);
+    const before = cut === from ? { count: 0, next: undefined } : below.count!(from, cut, limit);
+    if (before.next !== undefined || cut === to) return before;
+    let { count } = before;
+    const keys = below.keys === undefined ? below : { range: below.keys.bind(below) };
+    for (const { key } of this.#rows(keys, cut, to, false, () => limit + 1 - count)) {
+      if (count === limit) return { count, next: key };
+      count++;
     }
-    return { count, next: end === to ? undefined : end };
+    return { count, next: undefined };
   }
 
   /** Yields each key once. */
@@ -91,9 +89,9 @@ export class Overlaid {
   }
 
   /** Merges both sources in step, so that neither is read beyond the page. `wanted`: the number of rows still needed. */
-  *#rows(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<RowOrDamage, undefined> {
+  *#rows(below: Ranges, from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<RowOrDamage, undefined> {
     const above = this.#keysAbove(from, to, { isBack });
-    const under = rowsIn(this.#below, ...this.#shadowed.narrow(from, to, isBack), isBack, wanted);
+    const under = rowsIn(below, ...this.#shadowed.narrow(from, to, isBack), isBack, wanted);
     let isFirstRun = true;
     let passed = 0;
     for (let high = above.next().value, low = under.next().value; high !== undefined || low !== undefined;) {

@@ -19,6 +19,7 @@ import type { Storage, StorageBatch, StorageChange, StorageCount, StorageKey, St
 import { packedBytes, RowPack } from "../../core/rows/row-pack.ts";
 import { checkpoint, type CheckpointTarget } from "./checkpoint.ts";
 import { CheckpointPace } from "./checkpoint-pace.ts";
+import { CountBlocks } from "./count-blocks.ts";
 import { WAL_LIMITS, WalSegment, type WalLimits } from "./wal-segment.ts";
 import { encodeMark, MARKS, readMark, type Mark } from "./checkpoint-mark.ts";
 import { encodeWalRecord, findWalRecords, hasBrokenRecord, WAL_HEADER_BYTES, type Salt } from "./wal-record.ts";
@@ -94,6 +95,9 @@ export async function openWalStorage(options: WalOptions): Promise<WalStorage> {
   return new LoggedStorage(options, mark);
 }
 
+/** Following a row may take a lookup in LMDB, and this many take about 20 ms. */
+const FOLLOWED_ROWS_MAX = 8_192;
+
 /** Writing a row of this size twice costs much less than copying a page of LMDB for it. */
 const SMALL_ROW_BYTES = 1_024;
 
@@ -148,6 +152,7 @@ class LoggedStorage implements WalStorage {
   #checkpointDone: Promise<void> = Promise.resolve();
   readonly #recent = new ValueCache();
   readonly #shadowed = new ShadowedRuns();
+  readonly #blocks = new CountBlocks();
   /** The size of the other segment's records, until their checkpoint is done. */
   #olderBytes = 0;
   /** The size of the batches that are not durable yet. */
@@ -182,22 +187,22 @@ class LoggedStorage implements WalStorage {
   get(key: StorageKey): Uint8Array | undefined {
     this.#checkOpen();
     checkKey(key);
-    const fresh = this.#fresh.get(key);
-    const newer = fresh === undefined ? this.#older.get(key) : fresh;
-    const known = newer === undefined ? this.#recent.get(key) : newer;
+    const known = this.#inMemory(key);
     if (known !== undefined) return known ?? undefined;
-    const value = this.#target.below.get(key);
-    this.#recent.keep(key, value);
-    return value;
+    try {
+      const value = this.#target.below.get(key);
+      this.#recent.keep(key, value);
+      return value;
+    } catch (error) {
+      throw this.#noted(error);
+    }
   }
 
   range(from: StorageKey, to: StorageKey, limit: number, isBack = false): StoragePage {
     try {
       return this.#overlaid(limit).page(from, to, limit, isBack);
     } catch (error) {
-      // The next read of this key must also see the damage.
-      if (error instanceof DamagedRecordError) this.#recent.forget(error.key);
-      throw error;
+      throw this.#noted(error);
     }
   }
 
@@ -205,10 +210,9 @@ class LoggedStorage implements WalStorage {
     return this.range(from, to, limit, true);
   }
 
-  count(from: StorageKey, to: StorageKey, limit: number): StorageCount {
-    if (this.#target.below.count !== undefined) return this.#overlaid(limit).count(from, to, limit);
-    const { rows, more } = this.range(from, to, limit);
-    return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
+  count(from: StorageKey, to: StorageKey, limit: number, max = Infinity): StorageCount {
+    const overlaid = this.#overlaid(limit);
+    return this.#blocks.count((...part) => overlaid.count(...part), from, to, limit, max);
   }
 
   async write(batch: StorageBatch): Promise<void> {
@@ -237,6 +241,40 @@ class LoggedStorage implements WalStorage {
   #checkOpen(): void {
     if (this.#closing !== undefined) throw new ConcordError("stopping", "the storage is closed");
   }
+
+  /** Null if the key is known to be missing. */
+  #inMemory(key: StorageKey): Uint8Array | null | undefined {
+    const fresh = this.#fresh.get(key);
+    const newer = fresh === undefined ? this.#older.get(key) : fresh;
+    return newer === undefined ? this.#recent.get(key) : newer;
+  }
+
+  /** The next read of a damaged key must also see the damage. */
+  #noted(error: unknown): unknown {
+    if (!(error instanceof DamagedRecordError)) return error;
+    this.#recent.forget(error.key);
+    this.#blocks.clear();
+    return error;
+  }
+
+  /** Makes a durable batch readable. */
+  #apply(pack: RowPack): void {
+    const isFollowed = !this.#blocks.isEmpty && pack.length <= FOLLOWED_ROWS_MAX;
+    if (!isFollowed) this.#blocks.forget(pack);
+    this.#fresh.apply(pack, isFollowed ? this.#follow : undefined);
+  }
+
+  readonly #follow = (pack: RowPack, row: number): void => this.#blocks.follow(pack.keyOf(row), pack.valueBytes(row) < 0, this.#exists);
+
+  /** Never throws, because the batch is already durable. */
+  readonly #exists = (key: StorageKey): boolean | "damaged" => {
+    const known = this.#inMemory(key);
+    try {
+      return known === undefined ? this.#target.below.get(key) !== undefined : known !== null;
+    } catch {
+      return "damaged";
+    }
+  };
 
   #overlaid(limit: number): Overlaid {
     this.#checkOpen();
@@ -294,7 +332,7 @@ class LoggedStorage implements WalStorage {
     if (bytes > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, segmentBytes));
     const record = encodeWalRecord(this.#buffer, this.#number + 1, this.#salt, packs);
     await this.#medium.write(record, this.#segment.place(bytes, performance.now()));
-    for (const pack of packs) this.#fresh.apply(pack);
+    for (const pack of packs) this.#apply(pack);
     this.#number += 1;
     if (this.#segment.isDue(this.#fresh) && !(await this.#beginBurst()) && this.#older.size === 0) this.#switchSegments(true);
   }
@@ -319,7 +357,8 @@ class LoggedStorage implements WalStorage {
     await this.#checkpointAll();
     // The caller has already spent milliseconds on this batch.
     await nextRound();
-    await this.#target.below.write(batches.length === 1 ? batches[0]! : batches.flatMap((batch) => [...batch]));
+    const rows = batches.length === 1 ? batches[0]! : batches.flatMap((batch) => [...batch]);
+    await this.#blocks.bypass(rows, () => this.#target.below.write(rows));
     for (const batch of batches) this.#recent.change(batch);
   }
 
