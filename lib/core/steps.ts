@@ -1,5 +1,8 @@
 /** Long work as a generator that yields wherever it may pause. Its caller decides what else may run meanwhile. */
-export type Steps<T> = Generator<void, T, void>;
+export type Steps<T> = Generator<Pause, T, void>;
+
+/** `remembered`: the work so far is not lost if the caller starts again, as when the storage remembers what it has counted. */
+export type Pause = "remembered" | void;
 
 /** Writing this many members takes about 15 ms, and reading them 5 ms. Only tests change it, to pause everywhere. */
 export const STEP = { items: 512 };
@@ -50,14 +53,19 @@ export function* sortInSteps<T>(items: readonly T[], compare: (a: T, b: T) => nu
   );
 }
 
+/** Undefined while the work goes on. */
+export function resultOf<T>(step: IteratorResult<Pause, T>): T | undefined {
+  return step.done === true ? step.value : undefined;
+}
+
 export function atOnce<T>(steps: Steps<T>): T {
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
 }
 
 /** Awaits `pause` between the steps. Work of a single step needs no promise. */
-export function withPauses<T>(steps: Steps<T>, pause: () => Promise<void> | undefined): T | Promise<T> {
+export function withPauses<T>(steps: Steps<T>, pause: (last: Pause) => Promise<void> | undefined): T | Promise<T> {
   const first = steps.next();
-  return first.done === true ? first.value : resume(steps, pause);
+  return first.done === true ? first.value : resume(steps, first.value, pause);
 }
 
 /** Runs each step after the first as a separate task. `defer`: setImmediate. */
@@ -65,10 +73,11 @@ export async function runDeferred<T>(steps: Steps<T>, defer: (task: () => void) 
   return withPauses(steps, () => new Promise((resolve) => defer(resolve)));
 }
 
-async function resume<T>(steps: Steps<T>, pause: () => Promise<void> | undefined): Promise<T> {
-  for (;;) {
-    await pause();
+async function resume<T>(steps: Steps<T>, first: Pause, pause: (last: Pause) => Promise<void> | undefined): Promise<T> {
+  for (let last = first; ;) {
+    await pause(last);
     const step = steps.next();
     if (step.done === true) return step.value;
+    last = step.value;
   }
 }

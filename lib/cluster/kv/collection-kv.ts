@@ -1,6 +1,7 @@
 /** The part of a node's Kv that knows about collections: what a key with member entries shows, and what a write to one needs. */
 import { deadlineIn } from "../../core/collections/deadline.ts";
 import { deadlineKey } from "../../core/collections/entries.ts";
+import { KeptPages } from "../../core/collections/kept-pages.ts";
 import { withRecentPages } from "../../core/collections/recent-pages.ts";
 import { decodeSummary, SUMMARY } from "../../core/collections/rows.ts";
 import { KeyState } from "../../core/collections/state.ts";
@@ -40,6 +41,7 @@ interface Lag {
 }
 
 export class KvCollections {
+  readonly pages = new KeptPages();
   readonly #node: Node;
   readonly #stores: KvStores;
   readonly #clock: Clock;
@@ -56,8 +58,10 @@ export class KvCollections {
     const reader = this.#stores.readerOf(key);
     const row = collections.isUsed ? reader.get(SUMMARY + key) : undefined;
     if (row === undefined) return undefined;
+    const durable = scrubbingOnDamage(this.#node, reader);
     const reading = {
-      reader: withRecentPages(scrubbingOnDamage(this.#node, reader)),
+      reader: withRecentPages(durable),
+      kept: { pages: this.pages, reader: durable },
       digestKey: options.digestKey,
       policies,
       nowMs: nowMs ?? this.#clock.now().wallMs,
@@ -250,7 +254,7 @@ function scrubbingOnDamage(node: Node, reader: RowReader): RowReader {
     get: (key) => rejectIfDamaged(node, () => reader.get(key)),
     range: (from, to, limit) => rejectIfDamaged(node, () => reader.range(from, to, limit)),
     rangeBack: reader.rangeBack && ((from, to, limit) => rejectIfDamaged(node, () => reader.rangeBack!(from, to, limit))),
-    count: reader.count && ((from, to, limit) => rejectIfDamaged(node, () => reader.count!(from, to, limit))),
+    count: reader.count && ((...range) => rejectIfDamaged(node, () => reader.count!(...range))),
   };
 }
 

@@ -264,6 +264,7 @@ export function createKv(deps: KvDeps): NodeKv {
         lastRepair = newestUsefulRepair(event.receipt, lastRepair);
       }
       operatorRepairs.onEvent(event);
+      if (event.kind === "scrub-ended") collections.pages.clear();
       if (event.kind === "lost-deleted" && !isMemberKey(event.key))
         notifyWatchers(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
       // Watchers got no events while the collection was incomplete.

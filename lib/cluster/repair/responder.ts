@@ -5,6 +5,7 @@ import type { DotsPage } from "../../core/wire/dots-page.ts";
 import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
 import { wholeContext } from "../../core/data/relative-context.ts";
 import type { Store } from "../../core/store/store.ts";
+import { resultOf } from "../../core/steps.ts";
 import { EntriesAnswer, areFragmented, type AnswerOptions } from "./answer.ts";
 import { LargeDots } from "./answer-page.ts";
 import { dotsPageOf } from "./dot-pages.ts";
@@ -87,7 +88,7 @@ export class RepairAnswers {
       return (stepMax) => builder.step(stepMax);
     }
     const steps = sketchAnswerSteps(this.#store, this.#sketches, request, request.sketch, this.#options);
-    return () => steps.next().value ?? undefined;
+    return () => resultOf(steps.next());
   }
 }
 

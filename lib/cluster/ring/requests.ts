@@ -8,7 +8,7 @@ import type { EntryKey } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Output, WriteResult } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
-import { STEP, type Steps } from "../../core/steps.ts";
+import { resultOf, STEP, type Pause, type Steps } from "../../core/steps.ts";
 import type { Input, Operation } from "../replica/input.ts";
 import { checkOperations, rejectClient } from "../replica/operations.ts";
 import { applyWrite, checkQuorum, write, type Validated, type WriteInput } from "../replica/write.ts";
@@ -106,8 +106,8 @@ export class Requests {
   /** Runs each step as work of the copy. A damaged record ends the steps. */
   *#within(copy: RingCopy, now: Now, steps: Steps<Output[]>): Steps<Output[]> {
     for (let outputs: Output[] = []; ; yield) {
-      let step: IteratorResult<void, Output[]> | undefined;
-      outputs = outputs.concat(this.#copies.run(copy, now, () => (step = steps.next()).value ?? []));
+      let step: IteratorResult<Pause, Output[]> | undefined;
+      outputs = outputs.concat(this.#copies.run(copy, now, () => resultOf((step = steps.next())) ?? []));
       if (step?.done !== false) return outputs;
     }
   }

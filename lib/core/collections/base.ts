@@ -76,7 +76,7 @@ export class JoinedSource implements MemberSource {
   get count(): number {
     return (this.#count ??= counts.get(this.#tag(), () => {
       let count = this.#base.count + this.#stored.count;
-      const entries = this.#stored.count < this.#base.count ? this.#stored.entries(ALL_BY_NAME) : this.#entriesOfBase();
+      const entries = this.#stored.count < this.#base.count ? this.#stored.entries() : this.#entriesOfBase();
       for (const [id, siblings] of entries) {
         const old = this.#base.get(id);
         // Of a member on both sides, one side's does not count.

@@ -42,6 +42,14 @@ export function scoreChars(score: number): string {
   return scratch.toString("latin1");
 }
 
+/** The score at the start of a sort key. */
+export function scoreIn(sortKey: string): number {
+  const isNegative = sortKey.charCodeAt(0) < 0x80;
+  for (let i = 0; i < SCORE_BYTES; i++) scratch[i] = sortKey.charCodeAt(i) ^ (isNegative ? 0xff : 0);
+  if (!isNegative) scratch[0]! ^= 0x80;
+  return scratch.readDoubleBE();
+}
+
 /** The first sort key after all members with this score. No score's bits are all ones. */
 export function afterScore(score: number): string {
   const chars = scoreChars(score).replace(/\xff+$/, "");

@@ -40,7 +40,7 @@ export function withRecentPages(reader: RowReader): RowReader {
   };
   return {
     get: (key) => reader.get(key),
-    count: reader.count && ((from, to, limit) => reader.count!(from, to, limit)),
+    count: reader.count && ((...range) => reader.count!(...range)),
     range: (from, to, limit) => read(from, to, limit, false),
     rangeBack: reader.rangeBack && ((from, to, limit) => read(from, to, limit, true)),
   };

@@ -7,6 +7,7 @@ import type { Dot } from "../data/dot.ts";
 import { GROUP_MARK } from "../data/reserved-keys.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
+import type { Steps } from "../steps.ts";
 import { isGroupMember, talliesOf } from "./groups/members.ts";
 import { END, endsWith, NO_ENDS, SCORE_BYTES, scoreChars, type Ends } from "./ids.ts";
 
@@ -24,6 +25,20 @@ export interface Span {
   readonly from: string;
   readonly to: string;
   readonly reverse: boolean;
+  /** How many members the reader expects to take. It only saves reads. */
+  readonly wanted?: number | undefined;
+}
+
+/** A span has `count` members before the sort key `next`. */
+export interface Counted {
+  readonly count: number;
+  readonly next: string;
+}
+
+/** The part of a span that a walk reaches after this member. */
+export function spanAfter(span: Span, member: Held): Span {
+  const key = sortKey(span.by, member);
+  return span.reverse ? { ...span, to: key } : { ...span, from: `${key}\0` };
 }
 
 export interface MemberSource {
@@ -32,8 +47,8 @@ export interface MemberSource {
   readonly ends: Ends;
   get(id: string): Held | undefined;
   walk(span: Span): Iterable<Held>;
-  /** Returns undefined if it is no faster than walking. */
-  countIn?(span: Span): number | undefined;
+  /** Counts upwards from `from`. It may stop short of a finite `max`, and never exceeds it. Undefined if only a walk can count. */
+  countUpTo?(span: Span, max: number): Steps<Counted> | undefined;
   /** Only for a stream: a count of members of its consumer groups (groups/members.ts), without a walk. */
   tally?(name: string): number;
   /** For a source whose members do not all have an `origin`. */
@@ -42,7 +57,7 @@ export interface MemberSource {
 
 /** Reads all members at once. */
 export function inWrittenOrder(source: MemberSource): Held[] {
-  return source.inWrittenOrder?.() ?? [...source.walk(ALL_BY_NAME)].sort(byTimeOfWriting);
+  return source.inWrittenOrder?.() ?? [...source.walk({ ...ALL_BY_NAME, wanted: source.count })].sort(byTimeOfWriting);
 }
 
 export function byTimeOfWriting({ origin: a }: Held, { origin: b }: Held): number {
@@ -72,6 +87,33 @@ export function* mergeWalks({ by, reverse }: Span, first: Iterable<Held>, second
   for (; other.done !== true; other = others.next()) yield other.value;
 }
 
+/** The sort keys of a changing group of members. They are sorted when an order is first needed. */
+class SortKeys {
+  readonly #members: () => Iterable<Held | undefined>;
+  readonly #sorted = new Map<Order, string[]>();
+
+  constructor(members: () => Iterable<Held | undefined>) {
+    this.#members = members;
+  }
+
+  onChange(removed: Held | undefined, added: Held | undefined): void {
+    for (const [by, keys] of this.#sorted) {
+      if (removed !== undefined) keys.splice(firstAtOrAfter(keys, sortKey(by, removed)), 1);
+      if (added !== undefined) keys.splice(firstAtOrAfter(keys, sortKey(by, added)), 0, sortKey(by, added));
+    }
+  }
+
+  in(by: Order): readonly string[] {
+    if (!this.#sorted.has(by))
+      this.#sorted.set(by, [...this.#members()].flatMap((member) => (member === undefined ? [] : [sortKey(by, member)])).sort());
+    return this.#sorted.get(by)!;
+  }
+
+  countIn({ by, from, to }: Span): number {
+    return firstAtOrAfter(this.in(by), to) - firstAtOrAfter(this.in(by), from);
+  }
+}
+
 /** Changes in memory, on top of another source. */
 export class ChangedSource implements MemberSource {
   readonly type: CollectionType;
@@ -81,8 +123,10 @@ export class ChangedSource implements MemberSource {
   readonly #changed = new Map<string, Held | undefined>();
   #added = 0;
   #addedToTallies: Map<string, number> | undefined;
-  /** The sort keys of the added members, from the first walk in that order on. */
-  readonly #sorted = new Map<Order, string[]>();
+  readonly #ownKeys = new SortKeys(() => this.#changed.values());
+  /** The members of the source below that have been changed. */
+  readonly #hidden: Held[] = [];
+  readonly #hiddenKeys = new SortKeys(() => this.#hidden);
   /** The last walk in each direction began with changed members, up to `rest`. Without it, each of many pops would pass all earlier ones. */
   readonly #passed: ({ readonly span: Span; rest: Span } | undefined)[] = [];
 
@@ -102,10 +146,10 @@ export class ChangedSource implements MemberSource {
 
   /** `before` is what `get` returns now. */
   set(id: string, before: Held | undefined, after: Held | undefined): void {
-    const replaced = this.#changed.get(id);
-    for (const [by, keys] of this.#sorted) {
-      if (replaced !== undefined) keys.splice(firstAtOrAfter(keys, sortKey(by, replaced)), 1);
-      if (after !== undefined) keys.splice(firstAtOrAfter(keys, sortKey(by, after)), 0, sortKey(by, after));
+    this.#ownKeys.onChange(this.#changed.get(id), after);
+    if (before !== undefined && !this.#changed.has(id)) {
+      this.#hidden.push(before);
+      this.#hiddenKeys.onChange(undefined, before);
     }
     this.#changed.set(id, after);
     this.#added += Number(after !== undefined) - Number(before !== undefined);
@@ -128,13 +172,17 @@ export class ChangedSource implements MemberSource {
     return this.#changed.size === 0 ? this.#below.walk(span) : mergeWalks(span, this.#unchanged(span), this.#own(span));
   }
 
-  countIn(span: Span): number | undefined {
-    let count = this.#below.countIn?.(span);
-    if (count === undefined || count < this.#changed.size) return undefined;
-    const isInside = (member: Held | undefined): boolean =>
-      member !== undefined && span.from <= sortKey(span.by, member) && sortKey(span.by, member) < span.to;
-    for (const [id, after] of this.#changed) count += Number(isInside(after)) - Number(isInside(this.#below.get(id)));
-    return count;
+  /** Leaves room for all added members, because it is not known yet which of them the count will pass. */
+  countUpTo(span: Span, max: number): Steps<Counted> | undefined {
+    const room = max - this.#ownKeys.countIn(span);
+    const counting = room < 0 ? undefined : this.#below.countUpTo?.(span, room);
+    return counting && this.#corrected(span, counting);
+  }
+
+  *#corrected(span: Span, counting: Steps<Counted>): Steps<Counted> {
+    const { count, next } = yield* counting;
+    const passed = { ...span, to: next };
+    return { count: count + this.#ownKeys.countIn(passed) - this.#hiddenKeys.countIn(passed), next };
   }
 
   inWrittenOrder(): Held[] {
@@ -148,23 +196,16 @@ export class ChangedSource implements MemberSource {
     const isSame = last?.span.by === span.by && last.span.from === span.from && last.span.to === span.to;
     const passed = (this.#passed[Number(span.reverse)] = isSame ? last : { span, rest: span });
     let isAtStart = true;
-    for (const member of this.#below.walk(passed.rest)) {
+    for (const member of this.#below.walk({ ...passed.rest, wanted: span.wanted })) {
       if (!this.#changed.has(member.id)) {
         isAtStart = false;
         yield member;
-      } else if (isAtStart) {
-        const key = sortKey(span.by, member);
-        passed.rest = span.reverse ? { ...span, to: key } : { ...span, from: `${key}\0` };
-      }
+      } else if (isAtStart) passed.rest = spanAfter(span, member);
     }
   }
 
   *#own({ by, from, to, reverse }: Span): Iterable<Held> {
-    let keys = this.#sorted.get(by);
-    if (keys === undefined) {
-      keys = [...this.#changed.values()].flatMap((member) => (member === undefined ? [] : [sortKey(by, member)])).sort();
-      this.#sorted.set(by, keys);
-    }
+    const keys = this.#ownKeys.in(by);
     const start = firstAtOrAfter(keys, from);
     const end = firstAtOrAfter(keys, to);
     for (let i = 0; i < end - start; i++) {

@@ -16,15 +16,13 @@ import { baseOf, JoinedSource } from "./base.ts";
 import { coverageOf } from "./deadline.ts";
 import { deadlineKey } from "./entries.ts";
 import type { Summary } from "./rows.ts";
-import { ALL_BY_NAME, type MemberSource } from "./source.ts";
-import { StoredMembers, type RowReader } from "./stored-members.ts";
+import type { MemberSource } from "./source.ts";
+import { StoredMembers, type MemberRows } from "./stored-members.ts";
 import { wholeTypeOf } from "./whole.ts";
 
-export interface Reading {
-  readonly reader: RowReader;
+export interface Reading extends MemberRows {
   readonly digestKey: DigestKey;
   readonly policies: Policies;
-  readonly nowMs: number;
 }
 
 /** Beside a generation without a deadline, the key shows a TTL if the deadline covers one of this many first members. */
@@ -108,7 +106,7 @@ export class KeyState {
     if (this.source === undefined) return false;
     const covers = this.#coverage();
     let examined = 0;
-    for (const [, siblings] of this.#stored(this.source.type).entries(ALL_BY_NAME)) {
+    for (const [, siblings] of this.#stored(this.source.type).entries()) {
       if (siblings.some(covers)) return true;
       if (++examined >= EXAMINED_MAX) break;
     }
@@ -127,8 +125,7 @@ export class KeyState {
   }
 
   #stored(type: MemberSource["type"]): StoredMembers {
-    const { reader, nowMs } = this.#reading;
-    return new StoredMembers(reader, this.key, type, this.summary!, nowMs, this.hasPartlyExpired ? this.#coverage() : undefined);
+    return new StoredMembers(this.#reading, this.key, type, this.summary!, this.hasPartlyExpired ? this.#coverage() : undefined);
   }
 
   #coverage(): (value: Sibling) => boolean {

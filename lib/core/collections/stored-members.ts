@@ -6,27 +6,45 @@ import { ENTRY, keyFromBytes, keyToBytes, prefixEnd, type EntryKey } from "../da
 import { GROUP_MARK } from "../data/reserved-keys.ts";
 import { ConcordError } from "../errors.ts";
 import type { CollectionType } from "../interface/collections.ts";
-import type { Storage, StorageCount, StorageKey, StoragePage, StorageReader } from "../ports.ts";
+import type { Storage, StorageCount, StorageKey, StorageReader } from "../ports.ts";
+import type { Row } from "../rows/walk.ts";
+import type { Steps } from "../steps.ts";
 import { unlessCleared } from "./derived.ts";
 import { memberIn, memberKey } from "./entries.ts";
 import { sectionOfTally, talliesOf } from "./groups/members.ts";
-import { afterScore, END, SCORE_BYTES, type Ends } from "./ids.ts";
-import { CLEARING, decodeClearing, decodeTally, orderPrefix, tallyAt, valueCount, type Summary } from "./rows.ts";
-import { ALL_BY_NAME, type Held, type MemberSource, type Span } from "./source.ts";
+import { afterScore, END, isHashed, SCORE_BYTES, scoreIn, type Ends } from "./ids.ts";
+import { KEPT_BYTES_MAX, KEPT_MEMBERS_MAX, type KeptPage, type KeptPages } from "./kept-pages.ts";
+import { CLEARING, decodeClearing, decodeSummary, decodeTally, orderPrefix, SUMMARY, tallyAt, valueCount, type Summary } from "./rows.ts";
+import { ALL_BY_NAME, NO_BYTES, spanAfter, type Counted, type Held, type MemberSource, type Span } from "./source.ts";
 
 export type RowReader = StorageReader & { readonly [Name in "rangeBack" | "count"]?: Storage[Name] | undefined };
+
+export interface MemberRows {
+  readonly reader: RowReader;
+  readonly nowMs: number;
+  /** Only for reads of durable rows. This `reader` has no cache, so it shows the rows as they are now. */
+  readonly kept?: { readonly pages: KeptPages; readonly reader: RowReader };
+}
 
 const PAGE_ROWS_MAX = 512;
 const PAGE_BYTES = 1024 * 1024;
 /** A collection of this size is read in one page. */
 export const SMALL_ROWS = 16;
 const SMALL_BYTES = 16 * 1024;
-const COUNTED_ROWS = 50_000;
+/** Up to this size, a collection may be in memory whole, so a page can trust the mean size of its members. */
+const TRUSTED_BYTES = 64 * 1024 * 1024;
+const UNTRUSTED_ROWS = 8;
+/** A smaller page is not worth keeping, and the ends of a queue change all the time. */
+const KEPT_MEMBERS_MIN = 3;
+
+/** One step of a count passes this many rows, which takes at most a few milliseconds. Only tests change it. */
+export const COUNT_STEP = { rows: 8_192 };
 
 export class StoredMembers implements MemberSource {
   readonly type: CollectionType;
   readonly ends: Ends;
   readonly #reader: RowReader;
+  readonly #kept: MemberRows["kept"];
   readonly #key: EntryKey;
   readonly #summary: Summary;
   readonly #nowMs: number;
@@ -38,17 +56,17 @@ export class StoredMembers implements MemberSource {
 
   /** `hasExpired`: set if a deadline has passed that may not cover all values. */
   constructor(
-    reader: RowReader,
+    { reader, nowMs, kept }: MemberRows,
     key: EntryKey,
     type: CollectionType,
     summary: Summary,
-    nowMs: number,
     hasExpired?: (value: Sibling) => boolean,
   ) {
     this.#hasExpired = hasExpired;
     this.type = type;
     this.ends = summary.ends;
     this.#reader = reader;
+    this.#kept = kept;
     this.#key = key;
     this.#summary = summary;
     this.#nowMs = nowMs;
@@ -86,35 +104,97 @@ export class StoredMembers implements MemberSource {
     return memberIn(this.type, id, hasExpired === undefined ? siblings : siblings.filter((value) => !hasExpired(value)), this.#nowMs);
   }
 
-  *walk(span: Span): Iterable<Held> {
-    if (this.#summary.counts[this.type] === 0) return;
-    for (const [id, siblings] of this.entries(span)) {
-      const member = this.memberOf(id, siblings);
+  walk(span: Span): Iterable<Held> {
+    if (this.#summary.counts[this.type] === 0) return [];
+    const page = this.#keptPage(span);
+    if (page === undefined) return this.#read(span);
+    return page.isLast ? page.members : this.#readOn(span, page.members);
+  }
+
+  *#readOn(span: Span, first: readonly Held[]): Iterable<Held> {
+    yield* first;
+    if (first.length === this.#summary.counts[this.type]) return;
+    yield* this.#read(first.length === 0 ? span : { ...spanAfter(span, first.at(-1)!), wanted: span.wanted! - first.length });
+  }
+
+  *#read(span: Span): Iterable<Held> {
+    const hasScores = span.by === "score" && this.type === "zset" && this.#showsAllRows;
+    const { prefix, from, to } = this.#rangeOf(span);
+    for (const { key, value } of this.#rows(span, from, to)) {
+      const rest = key.slice(prefix.length);
+      const id = span.by === "name" ? keyFromBytes(rest) : rest.slice(SCORE_BYTES);
+      if (hasScores && !isHashed("zset", id)) {
+        yield { id, name: Buffer.from(id, "latin1"), value: NO_BYTES, score: scoreIn(rest), expiresAtMs: 0 };
+        continue;
+      }
+      const member = span.by === "name" ? this.memberOf(id, unlessCleared(siblingsIn(value), this.#cleared)) : this.get(id);
       if (member !== undefined) yield member;
     }
   }
 
-  /** Includes removal marks and expired fields. */
-  *entries(span: Span): Iterable<readonly [id: string, siblings: Siblings]> {
-    const { prefix, from, to } = this.#rangeOf(span);
-    for (const { key, value } of rowsIn(this.#reader, from, to, span.reverse, firstPageRows(this.#summary))) {
-      const id = span.by === "name" ? keyFromBytes(key.slice(prefix.length)) : key.slice(prefix.length + SCORE_BYTES);
-      const siblings = span.by === "name" ? unlessCleared(siblingsIn(value), this.#cleared) : this.siblingsOf(id);
-      if (siblings.length > 0) yield [id, siblings];
+  /** All members by name. Includes removal marks and expired fields. */
+  *entries(): Iterable<readonly [id: string, siblings: Siblings]> {
+    const { prefix, from, to } = this.#rangeOf(ALL_BY_NAME);
+    for (const { key, value } of this.#rows(ALL_BY_NAME, from, to)) {
+      const siblings = unlessCleared(siblingsIn(value), this.#cleared);
+      if (siblings.length > 0) yield [keyFromBytes(key.slice(prefix.length)), siblings];
     }
   }
 
-  /** Only in a sorted set is every row a member. */
-  countIn(span: Span): number | undefined {
-    if (this.type !== "zset" || (this.#cleared ?? this.#hasExpired) !== undefined) return undefined;
-    const { from, to } = this.#rangeOf(span);
-    let total = 0;
-    for (let at: StorageKey | undefined = from; at !== undefined && at < to;) {
-      const { count, next }: StorageCount = this.#reader.count?.(at, to, COUNTED_ROWS) ?? countByReading(this.#reader, at, to);
-      total += count;
+  #rows({ reverse, wanted = 0 }: Span, from: StorageKey, to: StorageKey): Iterable<Row> {
+    const fitting = this.#summary.bytes > TRUSTED_BYTES ? UNTRUSTED_ROWS : Math.floor(PAGE_BYTES / this.#meanBytes);
+    const firstRows = Math.max(firstPageRows(this.#summary), Math.min(wanted, fitting, PAGE_ROWS_MAX));
+    return rowsIn(this.#reader, from, to, reverse, firstRows, wanted);
+  }
+
+  get #meanBytes(): number {
+    return 1 + this.#summary.bytes / Math.max(1, this.#summary.counts[this.type]);
+  }
+
+  /** False during a deletion in steps, and after a deadline that covers only some members. */
+  get #showsAllRows(): boolean {
+    return this.#cleared === undefined && this.#hasExpired === undefined;
+  }
+
+  #keptPage(span: Span): KeptPage | undefined {
+    const { by, from, to, reverse, wanted = 0 } = span;
+    const { sum, expiring } = this.#summary;
+    const isWorthKeeping = wanted >= KEPT_MEMBERS_MIN && wanted <= KEPT_MEMBERS_MAX && wanted * this.#meanBytes <= KEPT_BYTES_MAX;
+    if (this.#kept === undefined || !isWorthKeeping || expiring > 0 || !this.#showsAllRows) return undefined;
+    const { pages, reader } = this.#kept;
+    return pages.get(`${by} ${reverse} ${wanted} ${from.length} ${to.length} ${from}${to}${this.#prefix}`, sum, wanted, () => {
+      // This view may be outdated. Its sum can return, as after SADD and SREM, and must not bring back what lay between.
+      const row = reader.get(SUMMARY + this.#key);
+      const stored = row && decodeSummary(row);
+      if (stored?.sum !== sum) return undefined;
+      return new StoredMembers({ reader, nowMs: this.#nowMs }, this.#key, this.type, stored).walk(span);
+    });
+  }
+
+  /** In the other types, a row may be an expired field, a removal mark, or part of a consumer group. */
+  countUpTo(span: Span, max: number): Steps<Counted> | undefined {
+    const isEachRowAMember = this.type === "zset" || (this.type === "list" && span.by === "name");
+    return isEachRowAMember && this.#showsAllRows ? this.#countRows(span, max) : undefined;
+  }
+
+  *#countRows(span: Span, max: number): Steps<Counted> {
+    const { prefix, from, to } = this.#rangeOf(span);
+    let counted: Counted = { count: 0, next: span.from };
+    for (let at = from; counted.count < max;) {
+      if (at !== from) yield "remembered";
+      const left = max - counted.count;
+      const { count, next } =
+        this.#reader.count?.(at, to, Math.min(left, COUNT_STEP.rows), left) ?? countByReading(this.#reader, at, to, left);
+      // An application's own storage may count more than it was asked to.
+      if (count > left) break;
+      if (next === undefined || next >= to) return { count: counted.count + count, next: span.to };
+      counted = {
+        count: counted.count + count,
+        next: span.by === "name" ? keyFromBytes(next.slice(prefix.length)) : next.slice(prefix.length),
+      };
       at = next;
     }
-    return total;
+    return counted;
   }
 
   /** The rows also count members that are deleted or expired, and still stored. */
@@ -143,21 +223,16 @@ export function firstPageRows(summary: Summary | undefined): number {
   return summary !== undefined && valueCount(summary) <= SMALL_ROWS && summary.bytes <= SMALL_BYTES ? SMALL_ROWS : 1;
 }
 
-function countByReading(reader: RowReader, from: StorageKey, to: StorageKey): StorageCount {
-  const { rows, more } = reader.range(from, to, PAGE_ROWS_MAX);
+function countByReading(reader: RowReader, from: StorageKey, to: StorageKey, max: number): StorageCount {
+  const { rows, more } = reader.range(from, to, Math.min(max, PAGE_ROWS_MAX));
   return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
 }
 
-export function* rowsIn(
-  reader: RowReader,
-  start: StorageKey,
-  end: StorageKey,
-  reverse: boolean,
-  firstRows = 1,
-): Iterable<StoragePage["rows"][number]> {
+/** Pages grow, up to the `wanted` rows and again beyond them. */
+export function* rowsIn(reader: RowReader, start: StorageKey, end: StorageKey, reverse: boolean, firstRows = 1, wanted = 0): Iterable<Row> {
   if (reverse && reader.rangeBack === undefined)
     throw new ConcordError("invalid", "this node's storage does not support reading in reverse");
-  for (let from = start, to = end, limit = firstRows; from < to;) {
+  for (let from = start, to = end, limit = firstRows, left = wanted; from < to;) {
     const { rows, more } = reverse ? reader.rangeBack!(from, to, limit) : reader.range(from, to, limit);
     // A page's memory may be reused, and members outlive it.
     yield* rows.map(({ key, value }) => ({ key, value: Buffer.from(value) }));
@@ -165,6 +240,7 @@ export function* rowsIn(
     if (reverse) to = rows.at(-1)!.key;
     else from = `${rows.at(-1)!.key}\0`;
     const bytes = rows.reduce((sum, { value }) => sum + value.length, 1);
-    limit = Math.max(1, Math.min(8 * limit, PAGE_ROWS_MAX, Math.floor((PAGE_BYTES * rows.length) / bytes)));
+    left -= rows.length;
+    limit = Math.max(1, Math.min(left > 0 ? left : Infinity, 8 * limit, PAGE_ROWS_MAX, Math.floor((PAGE_BYTES * rows.length) / bytes)));
   }
 }

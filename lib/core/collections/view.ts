@@ -19,6 +19,15 @@ const DESCENTS_MAX = 256;
 /** A larger collection is read whole only to draw at least half of it. */
 const READ_WHOLE_MAX = 65_536;
 
+/** From this many members on, counting them is quicker than passing them. Only tests change it. */
+export const SEEK = { members: 16 };
+
+/** A walk, of which the first `offset` members are still to be skipped. */
+export interface Remainder {
+  readonly members: Iterable<Held>;
+  readonly offset: number;
+}
+
 export class CollectionView implements Collection {
   readonly type: CollectionType;
   readonly source: MemberSource;
@@ -36,12 +45,24 @@ export class CollectionView implements Collection {
     return this.source.get(idOf(this.type, name));
   }
 
-  members(range?: MemberRange): Iterable<Held> {
+  members(range?: MemberRange, wanted?: number): Iterable<Held> {
     const isUnsorted = range === undefined && (this.type === "hash" || this.type === "set");
-    return isUnsorted && this.count <= WRITTEN_ORDER_MAX ? inWrittenOrder(this.source) : this.source.walk(this.#spanOf(range));
+    return isUnsorted && this.count <= WRITTEN_ORDER_MAX ? inWrittenOrder(this.source) : this.source.walk(this.#spanOf(range, wanted));
+  }
+
+  /** The members that follow the first `offset` of the range. They are skipped by counting, where the source can. */
+  *membersAfter(range: MemberRange, offset: number, wanted: number): Steps<Remainder> {
+    const span = this.#spanOf(range, wanted);
+    const rest = offset < SEEK.members || span.from >= span.to ? undefined : yield* this.#seek(span, offset);
+    if (rest !== undefined) return { members: this.source.walk(rest), offset: 0 };
+    return { members: this.source.walk({ ...span, wanted: offset + wanted }), offset };
   }
 
   countIn(range: MemberRange): number {
+    return atOnce(this.countInSteps(range));
+  }
+
+  countInSteps(range: MemberRange): Steps<number> {
     return this.#count(this.#spanOf(range));
   }
 
@@ -55,19 +76,25 @@ export class CollectionView implements Collection {
     const last = Math.min(count - 1, stop < 0 ? count + stop : stop);
     if (first > last) return [];
     const isFromFarEnd = count - 1 - last < first;
-    const walk = this.source.walk({ ...this.#spanOf(undefined), reverse: reverse !== isFromFarEnd });
-    const members = yield* takeInSteps(walk, last - first + 1, isFromFarEnd ? count - 1 - last : first);
+    const wanted = last - first + 1;
+    const rest = yield* this.membersAfter(this.inOrder(reverse !== isFromFarEnd), isFromFarEnd ? count - 1 - last : first, wanted);
+    const members = yield* takeInSteps(rest.members, wanted, rest.offset);
     return isFromFarEnd ? members.reverse() : members;
+  }
+
+  /** All members, in the order of their indexes. */
+  inOrder(reverse = false): MemberRange {
+    return { by: this.type === "zset" ? "score" : "name", reverse };
   }
 
   rank(name: Uint8Array): number | undefined {
     const member = this.get(name);
-    if (member === undefined) return undefined;
+    return member && atOnce(this.rankInSteps(member));
+  }
+
+  rankInSteps(member: Held): Steps<number> {
     const all = this.#spanOf(undefined);
-    const key = sortKey(all.by, member);
-    // The top of a leaderboard is at the far end.
-    const after = take(this.source.walk({ ...all, from: `${key}\0` }), UNIFORM_MAX).length;
-    return after < UNIFORM_MAX ? this.count - 1 - after : this.#count({ ...all, to: key });
+    return this.#count({ ...all, to: sortKey(all.by, member) });
   }
 
   random(count: number, mayRepeat: boolean, random: () => number): CollectionMember[] {
@@ -77,7 +104,8 @@ export class CollectionView implements Collection {
   *randomInSteps(count: number, mayRepeat: boolean, random: () => number): Steps<CollectionMember[]> {
     if (this.count === 0) return [];
     const wholeMax = Math.max(UNIFORM_MAX, 2 * count, Math.min(LEAF_MAX * count, READ_WHOLE_MAX));
-    if (this.count <= wholeMax) return draw(yield* takeInSteps(this.source.walk(ALL_BY_NAME)), count, mayRepeat, random);
+    if (this.count <= wholeMax)
+      return draw(yield* takeInSteps(this.source.walk({ ...ALL_BY_NAME, wanted: this.count })), count, mayRepeat, random);
     const drawn: Held[] = [];
     for (const run = Math.ceil(count / DESCENTS_MAX); drawn.length < count;) {
       if (drawn.length > 0) yield;
@@ -114,25 +142,45 @@ export class CollectionView implements Collection {
     }
   }
 
-  #count(span: Span): number {
+  *#count(span: Span): Steps<number> {
     if (span.from >= span.to) return 0;
-    const counted = this.source.countIn?.(span);
-    if (counted !== undefined) return counted;
+    const counting = this.source.countUpTo?.(span, Infinity);
+    if (counting !== undefined) return (yield* counting).count;
     let count = 0;
-    for (const walk = this.source.walk(span)[Symbol.iterator](); walk.next().done !== true;) count++;
+    yield* collect(this.source.walk(span), () => void count++);
     return count;
   }
 
-  #spanOf(range: MemberRange = { by: this.type === "zset" ? "score" : "name" }): Span {
+  /** The span without its first `offset` members. Undefined if only a walk can find it. */
+  *#seek(span: Span, offset: number): Steps<Span | undefined> {
+    let index = offset;
+    if (span.reverse) {
+      const isWhole = span.from === "" && span.to === END;
+      const counting = isWhole ? undefined : this.source.countUpTo?.(span, Infinity);
+      if (!isWhole && counting === undefined) return undefined;
+      index = Math.max(0, (counting === undefined ? this.count : (yield* counting).count) - offset);
+    }
+    const counting = this.source.countUpTo?.(span, index);
+    if (counting === undefined) return undefined;
+    const { count, next } = yield* counting;
+    let key = next;
+    if (count < index) {
+      const [member] = yield* takeInSteps(this.source.walk({ by: span.by, from: next, to: span.to, reverse: false }), 1, index - count);
+      key = member === undefined ? span.to : sortKey(span.by, member);
+    }
+    return span.reverse ? { ...span, to: key } : { ...span, from: key };
+  }
+
+  #spanOf(range = this.inOrder(), wanted?: number): Span {
     const { by, reverse = false } = range;
     if (range.by === "name") {
       const { min, max } = range;
       const from = min === undefined ? "" : idOf(this.type, min.at) + (min.isExclusive === true ? "\0" : "");
-      return { by, from, to: max === undefined ? END : idOf(this.type, max.at) + (max.isExclusive === true ? "" : "\0"), reverse };
+      return { by, from, to: max === undefined ? END : idOf(this.type, max.at) + (max.isExclusive === true ? "" : "\0"), reverse, wanted };
     }
     const { min, max } = range;
     const from = min === undefined ? "" : (min.isExclusive === true ? afterScore : scoreChars)(min.at);
-    return { by, from, to: max === undefined ? END : (max.isExclusive === true ? scoreChars : afterScore)(max.at), reverse };
+    return { by, from, to: max === undefined ? END : (max.isExclusive === true ? scoreChars : afterScore)(max.at), reverse, wanted };
   }
 }
 

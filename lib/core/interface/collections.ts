@@ -50,14 +50,14 @@ export interface Collection {
   get(name: Uint8Array): CollectionMember | undefined;
   /**
    * Reads as many members as the caller takes. The default is all of them: a sorted set by score, a hash or set of up to 128 members in
-   * the order of writing, and the others by name.
+   * the order of writing, and the others by name. `wanted`, the number that the caller expects to take, only saves reads.
    */
-  members(range?: MemberRange): Iterable<CollectionMember>;
-  /** Takes time in proportion to the result. */
+  members(range?: MemberRange, wanted?: number): Iterable<CollectionMember>;
+  /** In a hash, a set or a stream, it takes time in proportion to the result. */
   countIn(range: MemberRange): number;
   /**
    * The members at the indexes `start` to `stop` of the default order, both inclusive. Negative indexes count from the end, as in LRANGE.
-   * With `reverse`, index 0 is the last member. Reads from the nearer end.
+   * With `reverse`, index 0 is the last member.
    */
   slice(start: number, stop: number, reverse?: boolean): CollectionMember[];
   /** The member's index in the default order. */

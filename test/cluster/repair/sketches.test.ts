@@ -11,7 +11,7 @@ import { Pull, type PullOptions, type PullResult } from "../../../lib/cluster/re
 import { sketchAnswerSteps } from "../../../lib/cluster/repair/sketch-answer.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { DamagedRecordError } from "../../../lib/core/rows/damaged.ts";
-import type { Steps } from "../../../lib/core/steps.ts";
+import { resultOf, type Steps } from "../../../lib/core/steps.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { damage, json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
@@ -74,7 +74,7 @@ function repair(by: Store, from: Store, { options = PULL_OPTIONS, canWait = fals
 
 function atOnce(steps: Steps<RepairAnswer>, between?: () => void): RepairAnswer {
   for (;;) {
-    const { value } = steps.next();
+    const value = resultOf(steps.next());
     if (value !== undefined) return value;
     between?.();
   }

@@ -1,33 +1,33 @@
 /**
  * Two ways to read members without stalling the node: a read in steps that a ReplyBudget bounds, or a walk of any length.
  */
-import { ALL_BY_NAME, byTimeOfWriting, type Held, type MemberSource, type Span } from "../../../core/collections/source.ts";
+import { ALL_BY_NAME, byTimeOfWriting, type Counted, type Held, type MemberSource, type Span } from "../../../core/collections/source.ts";
 import { CollectionView, sourceIn, takeInSteps } from "../../../core/collections/view.ts";
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, type ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { Effort, type Steps } from "../../../core/steps.ts";
+import { inTurns } from "../turns.ts";
 
-/** Spends every member that it reads, also those that it only passes. */
+/** Spends every member that it reads, also those that it only passes, but none that it skips by counting. */
 export class BoundedCollection extends CollectionView {
   /** For `visit`. */
-  readonly unbounded: Collection;
+  readonly unbounded: CollectionView;
   readonly budget: ReplyBudget;
 
   constructor(collection: Collection, budget: ReplyBudget) {
     super(new BoundedSource(sourceIn(collection), budget));
-    this.unbounded = collection;
+    this.unbounded = new CollectionView(sourceIn(collection));
     this.budget = budget;
   }
 
   /** Like `members()`, but refuses a collection with too many before it reads any. */
   all(): Iterable<CollectionMember> {
     this.budget.expect(this.count);
-    return this.members();
+    return this.members(undefined, this.count);
   }
 
   override sliceInSteps(start: number, stop: number, reverse = false): Steps<CollectionMember[]> {
-    const { offset, count } = ranksOf(this, start, stop);
-    if (count > 0) this.budget.expect(Math.min(offset + count, this.count - offset));
+    this.budget.expect(ranksOf(this, start, stop).count);
     return super.sliceInSteps(start, stop, reverse);
   }
 }
@@ -64,12 +64,12 @@ class BoundedSource implements MemberSource {
 
   inWrittenOrder(): Held[] {
     // The first read refuses large members before all are in memory.
-    const members = [...this.walk(ALL_BY_NAME)];
+    const members = [...this.walk({ ...ALL_BY_NAME, wanted: this.count })];
     return this.#source.inWrittenOrder?.() ?? members.sort(byTimeOfWriting);
   }
 
-  countIn(span: Span): number | undefined {
-    return this.#source.countIn?.(span);
+  countUpTo(span: Span, max: number): Steps<Counted> | undefined {
+    return this.#source.countUpTo?.(span, max);
   }
 
   tally(name: string): number {
@@ -117,7 +117,7 @@ export function* visit({ members, offset, count }: Walk, onMember: (member: Coll
 /** Some members of a collection, which can be read in both ways. */
 export interface Selection {
   read(collection: BoundedCollection): Steps<CollectionMember[]>;
-  walk(collection: Collection): Walk;
+  walk(collection: CollectionView): Walk | Promise<Walk>;
 }
 
 export const ALL_MEMBERS: Selection = {
@@ -129,22 +129,32 @@ export const ALL_MEMBERS: Selection = {
 export function byRank(start: number, stop: number, reverse = false): Selection {
   return {
     read: (collection) => collection.sliceInSteps(start, stop, reverse),
-    walk: (collection) => ({
-      members: collection.members({ by: collection.type === "zset" ? "score" : "name", reverse }),
-      ...ranksOf(collection, start, stop),
-    }),
+    walk(collection) {
+      const { offset, count } = ranksOf(collection, start, stop);
+      return inTurns(walkOf(collection, collection.inOrder(reverse), offset, count));
+    },
   };
 }
 
 export function byRange(range: MemberRange, offset: number, count: number): Selection {
   return {
-    read(collection) {
+    *read(collection) {
       // Counting is much faster than reading.
-      if (Math.min(offset + count, collection.count) > REPLY_ITEMS_MAX) collection.budget.expect(collection.countIn(range));
-      return takeInSteps(collection.members(range), count, offset);
+      if (Math.min(count, collection.count) > REPLY_ITEMS_MAX) collection.budget.expect((yield* collection.countInSteps(range)) - offset);
+      const walk = yield* walkOf(collection, range, offset, count);
+      return yield* takeInSteps(walk.members, count, walk.offset);
     },
-    walk: (collection) => ({ members: collection.members(range), offset, count }),
+    walk: (collection) => inTurns(walkOf(collection, range, offset, count)),
   };
+}
+
+function* walkOf(collection: CollectionView, range: MemberRange, offset: number, count: number): Steps<Walk> {
+  return { ...(yield* collection.membersAfter(range, offset, Math.min(count, collection.count))), count };
+}
+
+/** The first `count` members from one end. */
+export function walkFromEnd({ unbounded }: BoundedCollection, reverse: boolean, count: number, wanted = count): Walk {
+  return { members: unbounded.members(unbounded.inOrder(reverse), wanted), offset: 0, count };
 }
 
 function ranksOf({ count }: Collection, start: number, stop: number): Omit<Walk, "members"> {

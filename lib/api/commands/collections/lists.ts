@@ -5,7 +5,7 @@ import type { Steps } from "../../../core/steps.ts";
 import { MANY, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { inTurns } from "../turns.ts";
-import { byRank, visit, type BoundedCollection } from "./bounded.ts";
+import { byRank, visit, walkFromEnd, type BoundedCollection } from "./bounded.ts";
 import {
   changeCommand,
   listingCommand,
@@ -67,13 +67,8 @@ function pushCommands(name: string, end: End): Command[] {
 }
 
 function* elementAt(list: BoundedCollection, arg: Buffer): Steps<CollectionMember | undefined> {
-  const given = parseIndex(arg);
-  const index = given < 0 ? list.count + given : given;
-  if (index < 0 || index >= list.count) return undefined;
-  const distance = Math.min(index, list.count - 1 - index);
-  let found: CollectionMember | undefined;
-  yield* visit(byRank(distance, distance, distance < index).walk(list.unbounded), (element) => (found = element));
-  return found;
+  const index = parseIndex(arg);
+  return index < -list.count ? undefined : (yield* list.unbounded.sliceInSteps(index, index))[0];
 }
 
 interface Search {
@@ -92,7 +87,7 @@ function* search(list: BoundedCollection, wanted: Search): Steps<{ readonly name
   const { value, reverse, count, skipped = 0, length = Infinity } = wanted;
   const matches: { name: Buffer; index: number }[] = [];
   let seen = 0;
-  yield* visit(byRank(0, length - 1, reverse).walk(list.unbounded), (element, passed) => {
+  yield* visit(walkFromEnd(list, reverse, length, value === undefined ? count : 1), (element, passed) => {
     if (value?.equals(element.value) === false || seen++ < skipped) return true;
     list.budget.spend(1, 0);
     return matches.push({ name: element.name, index: reverse ? list.count - 1 - passed : passed }) < count;

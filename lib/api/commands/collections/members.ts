@@ -113,13 +113,14 @@ function pagesOf(store: CommandContext, type: CollectionType, key: Buffer, { sel
   return async (onPage) => {
     const page: CollectionMember[] = [];
     let bytes = 0;
-    const walk = visit(selection.walk(readCollection(store, type, key).unbounded), (member) => {
+    const walk = await selection.walk(readCollection(store, type, key).unbounded);
+    const paging = visit(walk, (member) => {
       bytes += bytesOfMember(member);
       if (page.push(member) < PAGE_MEMBERS_MAX && bytes < PAGE_BYTES_MAX) return true;
       bytes = 0;
       return onPage(replyOf(page.splice(0)));
     });
-    await inTurns(walk);
+    await inTurns(paging);
     // Throws if the key has moved to another node, or lost members, during the walk.
     store.values.get(key);
     onPage(replyOf(page));
@@ -252,7 +253,10 @@ export function scanCommand(type: CollectionType, name: string, without?: string
     const after = cursors.resolve(cursor!.toString("latin1"));
     const isSmall = after === undefined && collection.count <= SMALL_MEMBERS_MAX;
     const min = after === undefined ? undefined : { at: Buffer.from(after, "latin1"), isExclusive: true };
-    const { members, isLast } = firstPage(collection.members({ by: "name", min }), isSmall ? Infinity : limit);
+    const { members, isLast } = firstPage(
+      collection.members({ by: "name", min }, isSmall ? collection.count : limit),
+      isSmall ? Infinity : limit,
+    );
     const page = isSmall && isLast ? [...collection.members()] : members;
     const next = isLast ? undefined : members.at(-1)!.name.toString("latin1");
     const matching = page.filter((member) => pattern?.matches(nameOfBytes(member.name)) !== false);

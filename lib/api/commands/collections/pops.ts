@@ -20,7 +20,7 @@ import { clientKey } from "../databases.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { inTurns } from "../turns.ts";
 import { popFirst } from "./blocking.ts";
-import { byRank, visit } from "./bounded.ts";
+import { visit, walkFromEnd } from "./bounded.ts";
 import { pushesOf, type End } from "./lists.ts";
 import { describe, parseCount, parseIndex, readCollection, removalsOf, splitKeys, writeMembers, type Args, type Head } from "./members.ts";
 import { ReplyRoom } from "./reply-room.ts";
@@ -77,9 +77,9 @@ function popFrom(
     draft.pops.note(key);
     const room = new ReplyRoom(draft);
     const members: CollectionMember[] = [];
-    const walk = byRank(0, -1, end === "right").walk(readCollection(draft, type, key).unbounded);
+    const walk = walkFromEnd(readCollection(draft, type, key), end === "right", Math.min(count, MEMBER_CHANGES_MAX));
     const add = (member: CollectionMember): boolean => room.admits(wordsOf(type, member)) && members.push(member) > 0;
-    await inTurns(visit({ ...walk, count: Math.min(count, MEMBER_CHANGES_MAX) }, add));
+    await inTurns(visit(walk, add));
     if (members.length > 0) await writeMembers(draft, type, key, removalsOf(members));
     const putBack = (store: CommandContext): Promise<unknown> =>
       writeMembers(store, type, key, type === "zset" ? additionsOf(members) : pushesOf(end, members.map(({ value }) => value).reverse()));

@@ -7,9 +7,9 @@ import { byRange, byRank, type Selection } from "./bounded.ts";
 import {
   changeCommand,
   listingCommand,
+  longReadCommand,
   parseIndex,
   readCollection,
-  readCommand,
   removalsOf,
   replaceMembers,
   type Args,
@@ -64,9 +64,9 @@ function rangeCommand(name: string, usage: string, order?: Order): Command {
 }
 
 function countCommand(name: string, by: Exclude<By, "rank">): Command {
-  return readCommand("zset", [name, "key min max", [3, 3], `Counts the members in a range by ${by}`], (set, [min, max]) => {
+  return longReadCommand("zset", [name, "key min max", [3, 3], `Counts the members in a range by ${by}`], function* (set, [min, max]) {
     const range = parseRange(by, min!, max!);
-    return range === undefined ? 0 : set.countIn(range);
+    return range === undefined ? 0 : yield* set.countInSteps(range);
   });
 }
 

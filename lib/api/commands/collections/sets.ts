@@ -134,7 +134,7 @@ function* union(sets: readonly BoundedCollection[]): Elements {
   expectAll(sets);
   const seen = new Set<string>();
   for (const set of sets) {
-    for (const { name } of set.members()) {
+    for (const { name } of set.members(undefined, set.count)) {
       yield sets.length === 1 || seen.size < seen.add(name.toString("latin1")).size ? name : undefined;
     }
   }
@@ -144,7 +144,8 @@ function* union(sets: readonly BoundedCollection[]): Elements {
 function* intersection(sets: readonly BoundedCollection[], limit = Infinity): Elements {
   const [smallest, ...others] = sets.toSorted((a, b) => a.count - b.count);
   smallest!.budget.expect(Math.min(limit, smallest!.count));
-  for (const { name } of smallest!.members()) yield (yield* holdsForAll(others, (set) => set.get(name) !== undefined)) ? name : undefined;
+  for (const { name } of smallest!.members(undefined, Math.min(limit, smallest!.count)))
+    yield (yield* holdsForAll(others, (set) => set.get(name) !== undefined)) ? name : undefined;
 }
 
 function* difference([first, ...others]: readonly BoundedCollection[]): Elements {

@@ -6,6 +6,7 @@ import {
   changeMembers,
   countAdded,
   randomCommand,
+  longReadCommand,
   lookupCommand,
   readCommand,
   removeCommand,
@@ -77,11 +78,12 @@ export function parseScore(arg: Buffer, problem = "value is not a valid float"):
 
 function rankCommand(name: string, first: string, convert: (rank: number, count: number) => number): Command {
   const about = `Returns the index of a member, counted from the ${first} score`;
-  return readCommand("zset", [name, "key member [WITHSCORE]", [2, 3], about], (set, [member, option]) => {
+  return longReadCommand("zset", [name, "key member [WITHSCORE]", [2, 3], about], function* (set, [wanted, option]) {
     if (option !== undefined && optionName(option) !== "WITHSCORE") throw syntaxError(`${name} takes WITHSCORE`);
-    const rank = set.rank(member!);
-    if (rank === undefined) return option === undefined ? null : NULL_ARRAY;
-    return option === undefined ? convert(rank, set.count) : [convert(rank, set.count), scoreOf(set.get(member!))];
+    const member = set.get(wanted!);
+    if (member === undefined) return option === undefined ? null : NULL_ARRAY;
+    const rank = convert(yield* set.rankInSteps(member), set.count);
+    return option === undefined ? rank : [rank, scoreOf(member)];
   });
 }
 

@@ -35,7 +35,7 @@ export function replyOfRecord(record: CollectionMember | undefined): Reply {
 function* firstRecords(collection: Collection, range: MemberRange, count: number): Iterable<CollectionMember> {
   let left = count;
   let lastId = -1n;
-  for (const record of count > 0 ? collection.members(range) : []) {
+  for (const record of count > 0 ? collection.members(range, count === Infinity ? undefined : count + 1) : []) {
     if (left <= 0 && idOfRecord(record) !== lastId) return;
     if (--left === 0) lastId = idOfRecord(record);
     yield record;

@@ -22,9 +22,10 @@ export function readInTurns(store: CommandContext, keys: readonly Buffer[], read
 
 function readAsTransaction(store: CommandContext, keys: readonly Buffer[], read: Read): Promise<Reply> {
   return store.transactions.read(keys.map(String), async (reads) =>
-    withPauses(read(readingWith(store, reads.get)), () => {
+    withPauses(read(readingWith(store, reads.get)), (last) => {
       if (store.client.isGone()) throw new ConcordError("unavailable", "the client has closed its connection");
-      if (reads.hasChanged) throw new ConcordError("condition-failed", "a key has changed during the read");
+      // The next attempt makes writers wait, so this one completes a count that the next can reuse.
+      if (reads.hasChanged && last !== "remembered") throw new ConcordError("condition-failed", "a key has changed during the read");
       return takeTurns();
     }),
   );
