@@ -7,7 +7,7 @@ import type { Primary, PrimaryNode } from "../../core/interface/primary.ts";
 import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
-import { isWrite, type KeyCall, type ResultOf, type Scope } from "../forwarding/calls.ts";
+import { isWrite, WRONG_NODE, type KeyCall, type ResultOf, type Scope } from "../forwarding/calls.ts";
 import type { Holder } from "../forwarding/holder.ts";
 import { ForwardingPeer } from "../forwarding/peer.ts";
 import { runOnce, Wakeups, type Server, type Servers } from "../forwarding/servers.ts";
@@ -16,6 +16,8 @@ import { PrimaryWait } from "./wait.ts";
 
 /** How long a call waits for a primary, beyond the failover time. */
 const TAKEOVER_MS = 5_000;
+
+const TOO_SLOW = "the primary is busy with slow commands, and nothing was done: try again, and look for them in INFO commandstats";
 
 export interface PrimaryServersDeps {
   readonly primary: Primary;
@@ -38,6 +40,8 @@ export class PrimaryServers implements Servers {
   readonly #former = new Set<string>();
   #last: PrimaryNode | undefined;
   #movedMs = -Infinity;
+  /** When the primary was last known to serve, here or elsewhere. */
+  #servedMs = -Infinity;
   #isDraining = false;
 
   constructor(deps: PrimaryServersDeps) {
@@ -73,6 +77,8 @@ export class PrimaryServers implements Servers {
         if (server !== undefined) return [await work(server, partitions)];
       } catch (error) {
         if (!isElsewhere(error) && !(error instanceof DeliveryError)) throw error;
+        // The primary says in its heartbeats that it serves, and so refuses only while its lease has lapsed.
+        if (isElsewhere(error) && error.message !== WRONG_NODE && primary.route === "forward") this.#servedMs = performance.now();
         attempt.fail(error, isElsewhere(error) && current !== primary.current);
       }
       await this.#beforeRetry(wait, current);
@@ -85,7 +91,9 @@ export class PrimaryServers implements Servers {
     if (this.#isDraining) throw new ConcordError("stopping", "this node is stopping; ask another one");
     const refusal = refusalOf(primary);
     if (refusal !== undefined) throw new ConcordError("unavailable", refusal);
-    if (wait.isOver(primary.options.failoverMs + TAKEOVER_MS)) throw unavailable(primary, wait.failure);
+    const verdict = wait.verdict(primary.options.failoverMs + TAKEOVER_MS, this.#servedMs);
+    if (verdict === "no-primary") throw unavailable(primary, wait.failure);
+    if (verdict === "slow-primary") throw new ConcordError("overloaded", TOO_SLOW);
     const pauseMs = wait.nextPauseMs();
     if (tried === primary.current) await this.#wakeups.pause(pauseMs);
     if (wait.isStall) onStall();
@@ -114,7 +122,8 @@ export class PrimaryServers implements Servers {
   /** Call when the primary or the route has changed, and about once a second. */
   update(): void {
     const last = this.#last;
-    const { current, whyCutOff } = this.#deps.primary;
+    const { current, route, whyCutOff } = this.#deps.primary;
+    if (route === "here") this.#servedMs = performance.now();
     if (current !== undefined) {
       this.#last = current;
       if (last !== undefined && last.id !== current.id) {

@@ -5,6 +5,9 @@ import { STALL_MS } from "./pauses.ts";
 const RETRY_MS_MIN = 5;
 const RETRY_MS_MAX = 100;
 
+/** The longest wait for a primary that keeps serving others. */
+const SLOW_MS = 30_000;
+
 export class PrimaryWait {
   /** Why the last attempt failed. */
   failure: Error | undefined;
@@ -34,9 +37,12 @@ export class PrimaryWait {
     };
   }
 
-  isOver(limitMs: number): boolean {
-    this.#waitsSinceMs ??= performance.now();
-    return performance.now() - this.#waitsSinceMs > limitMs;
+  /** `servedMs`: when a primary last served. Slow commands let its lease lapse again and again, and each return restarts the wait. */
+  verdict(limitMs: number, servedMs: number): "wait" | "no-primary" | "slow-primary" {
+    const nowMs = performance.now();
+    const sinceMs = (this.#waitsSinceMs ??= nowMs);
+    if (nowMs - Math.max(sinceMs, servedMs) > limitMs) return "no-primary";
+    return nowMs - sinceMs > Math.max(SLOW_MS, limitMs) ? "slow-primary" : "wait";
   }
 
   nextPauseMs(): number {

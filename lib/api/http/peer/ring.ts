@@ -77,6 +77,8 @@ export function createRingPeerRoutes(ring: RingApi, bodies: Bodies) {
       // A web page cannot send this type to another origin without a preflight.
       if (incoming.headers["content-type"] !== BINARY) throw new HttpError(415, `forwarded requests are sent as ${BINARY}`);
       endWithInput(incoming, outgoing);
+      // The sender decides how long it waits, and closes the connection then. An earlier end would leave a slow write's outcome unknown.
+      outgoing.mayPause = true;
       const hangUp = new AbortController();
       outgoing.once("close", () => {
         if (!outgoing.writableEnded) hangUp.abort();
