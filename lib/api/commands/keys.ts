@@ -282,7 +282,7 @@ export async function countKeys(keyspace: Keyspace, database: number): Promise<n
   const areAllHere = sources.covering("").every((source) => source === sources.local);
   if (!areAllHere || database !== 0) return (await keyspace.count({ prefix: databasePrefix(database) }, between)).count;
   // The node knows the total of all databases without reading any keys.
-  const { keys } = keyspace.kv.status();
+  const keys = keyspace.kv.keyCount();
   return Math.max(0, keys - (await keyspace.count({ prefix: OTHER_DATABASES }, between)).count);
 }
 

@@ -161,36 +161,53 @@ export function encodeReplies(replies: readonly Reply[], protocol: Protocol): Bu
 
 function write(reply: Reply, protocol: Protocol): void {
   if (reply instanceof Uint8Array) return writeBytes(reply);
+  if (Array.isArray(reply)) return writeAll("*", reply, protocol);
   if (reply === OK) return writeOk();
   if (reply === null) return writeLine(protocol === 3 ? "_" : "$-1");
   if (reply === NULL_ARRAY) return writeLine(protocol === 3 ? "_" : "*-1");
   // A script can return integers beyond 2^53, which JavaScript would print rounded.
   if (typeof reply === "number") return writeLine(`:${Math.abs(reply) > Number.MAX_SAFE_INTEGER ? BigInt(reply) : reply}`);
-  if (typeof reply === "string") return writeBytes(Buffer.from(reply, "utf8"));
+  if (typeof reply === "string") return writeText(reply);
   if (reply instanceof LargeInteger) return writeLine(`:${reply.text}`);
   if (reply instanceof Double) return protocol === 3 ? writeLine(`,${reply.text}`) : write(reply.text, protocol);
   if (reply instanceof Status) return writeLine(`+${reply.text}`);
   // A line break in the message would start another reply.
   if (reply instanceof CommandError) return writeLine(`-${reply.message.replace(/[\r\n]+/g, " ")}`);
   if (reply instanceof MultiReply) return reply.replies.forEach((one) => write(one, protocol));
-  if (reply instanceof Push) {
-    writeLine(`${protocol === 3 ? ">" : "*"}${reply.parts.length}`);
-    return reply.parts.forEach((one) => write(one, protocol));
-  }
-  if (reply instanceof Pairs) return write(protocol === 3 ? reply.pairs : reply.pairs.flat(), protocol);
+  if (reply instanceof Push) return writeAll(protocol === 3 ? ">" : "*", reply.parts, protocol);
+  if (reply instanceof Pairs)
+    return protocol === 3 ? write(reply.pairs, protocol) : writePairs("*", 2 * reply.pairs.length, reply.pairs, protocol);
   if (reply instanceof NestedMap && protocol === 2) return write([...reply], protocol);
-  if (reply instanceof Map) {
-    writeLine(protocol === 3 ? `%${reply.size}` : `*${reply.size * 2}`);
-    for (const [name, value] of reply as ReadonlyMap<string, Reply>) {
-      write(name, protocol);
-      write(value, protocol);
-    }
-    return;
-  }
-  const isSet = reply instanceof Set;
-  const parts = [...(reply as Iterable<Reply>)];
-  writeLine(`${isSet && protocol === 3 ? "~" : "*"}${parts.length}`);
+  if (reply instanceof Map) return writePairs(protocol === 3 ? "%" : "*", protocol === 3 ? reply.size : 2 * reply.size, reply, protocol);
+  writeAll(reply instanceof Set && protocol === 3 ? "~" : "*", [...(reply as Iterable<Reply>)], protocol);
+}
+
+function writeAll(type: string, parts: readonly Reply[], protocol: Protocol): void {
+  writeHead(type, parts.length);
   for (const part of parts) write(part, protocol);
+}
+
+function writePairs(type: string, length: number, pairs: Iterable<readonly [Reply, Reply]>, protocol: Protocol): void {
+  writeHead(type, length);
+  for (const [name, value] of pairs) {
+    write(name, protocol);
+    write(value, protocol);
+  }
+}
+
+function writeHead(type: string, length: number): void {
+  reserve(DIGITS_MAX + 3);
+  scratch[at++] = type.charCodeAt(0);
+  writeDigits(length);
+  endLine();
+}
+
+function writeText(text: string): void {
+  const bytes = Buffer.byteLength(text);
+  writeHead("$", bytes);
+  reserve(bytes + 2);
+  at += scratch.write(text, at, "utf8");
+  endLine();
 }
 
 function writeLine(text: string): void {
@@ -208,10 +225,8 @@ function writeOk(): void {
 }
 
 function writeBytes(bytes: Uint8Array): void {
-  reserve(DIGITS_MAX + bytes.length + 5);
-  scratch[at++] = 0x24;
-  writeDigits(bytes.length);
-  endLine();
+  writeHead("$", bytes.length);
+  reserve(bytes.length + 2);
   scratch.set(bytes, at);
   at += bytes.length;
   endLine();

@@ -163,6 +163,7 @@ export function createKv(deps: KvDeps): NodeKv {
       return withMembers(bytes, own, show({ digestKey, policies, nowMs }, bytes, own), nowMs);
     },
 
+    keyCount: () => stores.totals().keyCount,
     track: (wanted) => node.changes.track(wanted),
     hasSpace: (bytes) => node.hasSpace(bytes),
 

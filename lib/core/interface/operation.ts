@@ -71,6 +71,8 @@ export interface LocalKv extends Kv {
   readonly apply: (operations: readonly KeyOperation[], options?: KvWriteOptions) => Promise<KvReceipt>;
   /** Like `get`, but judges expiry by this cluster time. */
   readonly getAt: (key: string, nowMs: number) => KvValue | undefined;
+  /** `status().keys` alone: the keys of all databases. */
+  readonly keyCount: () => number;
   readonly track: (wanted: TrackedChanges) => ChangeTracker;
   /** Repairs this node from peers, until it has all that `copies` nodes held. Resolves with false if that fails. True at once on a ring. */
   readonly catchUp: (copies: number) => Promise<boolean>;
