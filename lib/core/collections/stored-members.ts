@@ -15,7 +15,7 @@ import { sectionOfTally, talliesOf } from "./groups/members.ts";
 import { afterScore, END, isHashed, SCORE_BYTES, scoreIn, type Ends } from "./ids.ts";
 import { KEPT_BYTES_MAX, KEPT_MEMBERS_MAX, type KeptPage, type KeptPages } from "./kept-pages.ts";
 import { CLEARING, decodeClearing, decodeSummary, decodeTally, orderPrefix, SUMMARY, tallyAt, valueCount, type Summary } from "./rows.ts";
-import { ALL_BY_NAME, NO_BYTES, spanAfter, type Counted, type Held, type MemberSource, type Span } from "./source.ts";
+import { ALL_BY_NAME, NO_BYTES, sourceOf, spanAfter, type Counted, type Held, type MemberSource, type Span } from "./source.ts";
 
 export type RowReader = StorageReader & { readonly [Name in "rangeBack" | "count"]?: Storage[Name] | undefined };
 
@@ -53,6 +53,7 @@ export class StoredMembers implements MemberSource {
   readonly #hasExpired: ((value: Sibling) => boolean) | undefined;
   #expired: number | undefined;
   #laterCount: number | undefined;
+  #laterMembers: MemberSource | undefined;
 
   /** `hasExpired`: set if a deadline has passed that may not cover all values. */
   constructor(
@@ -106,6 +107,9 @@ export class StoredMembers implements MemberSource {
 
   walk(span: Span): Iterable<Held> {
     if (this.#summary.counts[this.type] === 0) return [];
+    // The order row of a member that has outlived a deadline may still have the score of an expired value.
+    const mustSort = this.#hasExpired !== undefined && this.type === "zset" && span.by === "score";
+    if (mustSort) return (this.#laterMembers ??= sourceOf("zset", this.#read(ALL_BY_NAME))).walk(span);
     const page = this.#keptPage(span);
     if (page === undefined) return this.#read(span);
     return page.isLast ? page.members : this.#readOn(span, page.members);

@@ -1,6 +1,6 @@
 /** The reads of a collection (lib/core/interface/collections.ts), over any source of members. */
 import type { Collection, CollectionType, CollectionMember, MemberRange } from "../interface/collections.ts";
-import { atOnce, collect, type Steps } from "../steps.ts";
+import { atOnce, collect, isNewStep, type Steps } from "../steps.ts";
 import { afterScore, END, idOf, scoreChars } from "./ids.ts";
 import { ALL_BY_NAME, inWrittenOrder, sortKey, type Held, type MemberSource, type Span } from "./source.ts";
 
@@ -127,7 +127,7 @@ export class CollectionView implements Collection {
   /** Narrows the range to one random branch of the ids until few are left. Any member can be drawn, but not with equal chance. */
   #descend(random: () => number): Held {
     for (let span = ALL_BY_NAME; ;) {
-      const leaf = take(this.source.walk(span), LEAF_MAX + 1);
+      const leaf = take(this.source.walk({ ...span, wanted: LEAF_MAX + 1 }), LEAF_MAX + 1);
       if (leaf.length <= LEAF_MAX) return leaf[Math.floor(random() * leaf.length)]!;
       const first = leaf[0]!.id;
       const last = take(this.source.walk({ ...span, reverse: true }), 1)[0]!.id;
@@ -147,7 +147,7 @@ export class CollectionView implements Collection {
     const counting = this.source.countUpTo?.(span, Infinity);
     if (counting !== undefined) return (yield* counting).count;
     let count = 0;
-    yield* collect(this.source.walk(span), () => void count++);
+    for (const walk = this.source.walk(span)[Symbol.iterator](); walk.next().done !== true;) if (isNewStep(++count)) yield;
     return count;
   }
 

@@ -494,6 +494,7 @@ export class Machine implements Receiver {
           traceEvent(this.#world, this, view, event);
           this.#world.onEvent?.(name, event);
           readiness.onEvent(event);
+          kv.onEvent(event);
           if (event.kind === "leave-ended") this.#onLeaveEnded(event.result);
         },
         onChanges: (changes) => kv.onChanges(changes),

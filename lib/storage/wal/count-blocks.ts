@@ -7,8 +7,15 @@
 import type { StorageBatch, StorageCount, StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
 
-/** The rows of a new block, and the memory of all blocks. Only tests change them. */
-export const BLOCKS = { rows: 128, bytesMax: 16 * 1024 * 1024 };
+/** Only tests change these. */
+export const BLOCKS = {
+  /** The size of a new block. */
+  rows: 128,
+  /** The memory of all blocks. */
+  bytesMax: 16 * 1024 * 1024,
+  /** The largest batch that is followed. Each row may take a lookup in LMDB, and this many take about 20 ms. */
+  followedRows: 8_192,
+};
 
 /** What a block is charged beside its key. It is more than the block takes, to keep the sum over all blocks short. */
 const BLOCK_BYTES = 256;
@@ -63,8 +70,9 @@ export class CountBlocks {
     return { count, next: undefined };
   }
 
-  get isEmpty(): boolean {
-    return this.#starts.length === 1;
+  /** Otherwise, call `forget`. */
+  mayFollow(batch: StorageBatch): boolean {
+    return this.#starts.length > 1 && batch.length <= BLOCKS.followedRows;
   }
 
   /** Call this just before a row becomes readable. `exists` tells whether its key has a row until then. */
@@ -83,7 +91,7 @@ export class CountBlocks {
 
   /** For a batch that is too large to follow. */
   forget(batch: StorageBatch): void {
-    if (this.isEmpty) return;
+    if (this.#starts.length === 1) return;
     if (!(batch instanceof RowPack)) for (const { key } of batch) this.#counts[this.#find(key)] = UNKNOWN;
     else for (let row = 0; row < batch.end; row = batch.after(row)) this.#counts[this.#find(batch.keyOf(row))] = UNKNOWN;
     this.#joinAll();

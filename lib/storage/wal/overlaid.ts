@@ -65,7 +65,7 @@ export class Overlaid {
     const below = this.#below;
     const mustMerge = below.count === undefined || this.#hidden.some((key) => from <= key && key < to);
     const cut = mustMerge ? from : (this.#keysAbove(from, to, { withRemoved: true }).next().value ?? to);
-    const before = cut === from ? { count: 0, next: undefined } : below.count!(from, cut, limit);
+    const before = cut === from ? { count: 0, next: undefined } : below.count!(from, cut, limit, limit);
     if (before.next !== undefined || cut === to) return before;
     let { count } = before;
     const keys = below.keys === undefined ? below : { range: below.keys.bind(below) };

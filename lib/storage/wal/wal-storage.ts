@@ -95,9 +95,6 @@ export async function openWalStorage(options: WalOptions): Promise<WalStorage> {
   return new LoggedStorage(options, mark);
 }
 
-/** Following a row may take a lookup in LMDB, and this many take about 20 ms. */
-const FOLLOWED_ROWS_MAX = 8_192;
-
 /** Writing a row of this size twice costs much less than copying a page of LMDB for it. */
 const SMALL_ROW_BYTES = 1_024;
 
@@ -259,7 +256,7 @@ class LoggedStorage implements WalStorage {
 
   /** Makes a durable batch readable. */
   #apply(pack: RowPack): void {
-    const isFollowed = !this.#blocks.isEmpty && pack.length <= FOLLOWED_ROWS_MAX;
+    const isFollowed = this.#blocks.mayFollow(pack);
     if (!isFollowed) this.#blocks.forget(pack);
     this.#fresh.apply(pack, isFollowed ? this.#follow : undefined);
   }

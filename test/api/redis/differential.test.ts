@@ -3,20 +3,24 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
+import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { BINARY_KEY_BYTES } from "../../../lib/core/data/binary-keys.ts";
 import { ageWithEachBatch, MANY_RESTARTS } from "../../support/aging.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { SEED, holdsAsync } from "../../support/property.ts";
+import { countInSmallSteps } from "../../support/small-steps.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 import { findMismatches, startRedisServer } from "./compare.ts";
 import { DIFFERENCES } from "./differences.ts";
+import { SAMPLES } from "./growth-samples.ts";
 import { anyBinaryProgram, anyGroupProgram, anyOrderedProgram, anyProgram, anyStreamProgram, type Step } from "./random-commands.ts";
-import { connectResp, type Send } from "./resp-client.ts";
+import { connectResp, itemsOf, type Send } from "./resp-client.ts";
 
 const RUNS = Number(process.env["RUNS"] ?? 100);
 
 /** Returns a function that opens a connection to each server. */
-async function startBoth(t: ExecutionContext): Promise<(protocol?: string) => Promise<readonly [redis: Send, node: Send]>> {
-  const [redisPort, { port }] = await Promise.all([startRedisServer(t), startTestNode(t)]);
+async function startBoth(t: ExecutionContext, options = {}): Promise<(protocol?: string) => Promise<readonly [redis: Send, node: Send]>> {
+  const [redisPort, { port }] = await Promise.all([startRedisServer(t), startTestNode(t, options)]);
   return async (protocol = "2") => {
     const both = [await connectResp(t, redisPort), await connectResp(t, port)] as const;
     for (const send of both) await send("HELLO", protocol);
@@ -61,6 +65,35 @@ for (const protocol of ["2", "3"]) {
     await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
   });
 }
+
+test.serial("random programs with lists and sorted sets get the same replies when every read counts, on a disk", async (t) => {
+  t.teardown(countInSmallSteps());
+  const [redis, node] = await (await startBoth(t, { folder: await temporaryFolder(t) }))();
+  const members = Array.from({ length: 12 }, (_, n) => `RPUSH l ${n} e${n}; ZADD z ${n % 5} m${n}; ZADD y ${-n} m${n}`);
+  const first = programOf(members.join("; "));
+  const isRead = ([name]: readonly string[]) => /^(?:Z(?:REV)?RAN[GK]|Z(?:LEX)?COUNT|LRANGE|LINDEX)(?!ESTORE)/.test(name!);
+  // The third read gets a kept page.
+  const readThrice = (step: Step): Step => ({
+    ...step,
+    commands: step.commands.flatMap((words) => (isRead(words) ? [words, words, words] : [words])),
+  });
+  const property = fc.asyncProperty(anyOrderedProgram, (program) => assertSame(redis, node, [...first, ...program.map(readThrice)]));
+  await holdsAsync(t, property, { numRuns: RUNS / 2, unbiased: true });
+});
+
+test("the test of growth has a sample of each command that Redis documents as O(1) or O(log N)", async (t) => {
+  const redis = await connectResp(t, await startRedisServer(t));
+  const quick: string[] = [];
+  for (const name of COMMANDS.keys()) {
+    const docs = itemsOf(itemsOf(await redis("COMMAND", "DOCS", name))[1] ?? "");
+    if (/^\$O\((?:1|log)/.test(docs[docs.indexOf("$complexity") + 1] as string)) quick.push(name);
+  }
+  t.true(quick.includes("ZRANK"));
+  t.deepEqual(
+    quick.filter((name) => !SAMPLES.some((sample) => sample.split(" ")[0] === name)),
+    [],
+  );
+});
 
 /** Among them are one byte, a key of Spring's default template, and texts that look like the spelling of that byte. */
 const BINARY_KEYS: Readonly<Record<string, string>> = {

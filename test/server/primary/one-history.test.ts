@@ -44,6 +44,28 @@ const SELL = "if tonumber(redis.call('GET', 'stock')) > 0 then redis.call('DECR'
 const LOCK = "if redis.call('EXISTS', 'lock') == 0 then redis.call('HSET', 'lock', ARGV[1], 1) end";
 const transfer = (from: string, to: string) => `redis.call('SET', '${from}', 50) redis.call('SET', '${to}', 150)`;
 
+longTest("ranks, counts and pages forget the writes that a rewind discards", async (t) => {
+  const cluster = await startVoters(t);
+  const [old] = cluster.nodes;
+  await connect(t, old).zadd("board", ...range(1_000).flatMap((n) => [n, `m${n}`]));
+  const read = () => {
+    const board = old.kv.get("board")!.collection!;
+    const top = board.slice(0, 2, true).map(({ name }) => String(name));
+    return [
+      board.rank(Buffer.from("m900")),
+      board.countIn({ by: "score", min: { at: 100 } }),
+      String(board.slice(500, 500)[0]!.name),
+      ...top,
+    ];
+  };
+  const [before] = range(3).map(read);
+  await depose(t, cluster, (redis) => redis.zadd("board", 5_000, "m1", 5_001, "new"));
+  for (const seen of range(3).map(read)) t.deepEqual(seen, [899, 902, "m501", "new", "m1", "m999"]);
+  cluster.heal();
+  await allEqual(await allCount(cluster.nodes));
+  t.deepEqual([before, read()], [[900, 900, "m500", "m999", "m998", "m997"], before]);
+});
+
 longTest("an unanswered payment, sale, transfer, lock, update and move of a job leave no trace", async (t) => {
   const cluster = await startVoters(t);
   const [old] = cluster.nodes;
