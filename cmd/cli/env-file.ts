@@ -5,9 +5,10 @@
  * `util.parseEnv` differs between versions of Node, and dotenv turns the `\r` of "C:\redis" into a carriage return. Neither reports the
  * lines that it skips.
  */
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { isUtf16, notUtf8 } from "../../lib/core/json/text.ts";
 import { fileError } from "../../lib/core/system-errors.ts";
+import { environmentName } from "./environment.ts";
 import { usageFailure } from "./exit.ts";
 
 type Warn = (message: string) => void;
@@ -36,14 +37,26 @@ function readEnvFile(path: string, warn: Warn): Record<string, string> {
   for (const [statement, name, quoted, rest = "", other = ""] of `${textOf(path)}\n`.matchAll(STATEMENT)) {
     const place = `--env-file: line ${line} of ${path}`;
     line += statement.split("\n").length - 1;
-    if (name !== undefined)
-      variables[name] = quoted === undefined ? looseValue(rest, () => warn(`${place} ${BAD_QUOTES}`)) : unquote(quoted);
-    else if (/^\s*(?:#|$)/.test(other)) continue;
+    if (name !== undefined) {
+      const value = quoted === undefined ? looseValue(rest, () => warn(`${place} ${BAD_QUOTES}`)) : unquote(quoted);
+      for (const doubt of doubtsAbout(name, value, Object.hasOwn(variables, name))) warn(`${place} ${doubt}`);
+      variables[name] = value;
+    } else if (/^\s*(?:#|$)/.test(other)) continue;
     // Such a line may be meant to turn access tokens on. It may also hold one, so it is not shown.
     else if (other.includes("CONCORD_")) throw usageFailure(`${place} cannot be read; write NAME=value, or start a comment with #`);
     else warn(`${place} is ignored, because it is not NAME=value`);
   }
   return variables;
+}
+
+/** Lines that are valid, and probably do not do what their author meant. */
+function* doubtsAbout(name: string, value: string, isRepeated: boolean): Generator<string> {
+  const flag = /^-*([a-z]+(?:-[a-z]+)*)$/.exec(name)?.[1];
+  if (flag !== undefined) yield `sets nothing in Concord: for the flag --${flag}, write ${environmentName(flag)}=value`;
+  if (!name.startsWith("CONCORD_")) return;
+  if (/\$[{A-Z_]|^~\//.test(value))
+    yield `is taken as it is written, because $NAME and ~ are not expanded: write the full value of ${name}`;
+  if (isRepeated) yield `replaces an earlier line with ${name}: keep one line, and separate the items of a list with commas`;
 }
 
 const BAD_QUOTES = "has a quote that is not closed, or text after the closing quote";
@@ -67,6 +80,9 @@ function textOf(path: string): string {
   } catch (error) {
     throw usageFailure(`--env-file: ${fileError(path, error, "read").message}`);
   }
+  // Its settings may have turned access tokens on.
+  if (bytes.length === 0 && statSync(path).isFIFO())
+    throw usageFailure(`--env-file: ${path} is a pipe, and Node.js has already read it: name a file, or export the variables`);
   if (isUtf16(bytes)) throw usageFailure(`--env-file: ${notUtf8(path, bytes)}`);
   return bytes.toString("utf8").replace(/\r\n?/g, "\n");
 }

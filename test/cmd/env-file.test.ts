@@ -1,5 +1,6 @@
 /** A settings file means the same on every version of Node, and a line that cannot be read is named. */
 import { writeFileSync } from "node:fs";
+import { devNull } from "node:os";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { loadEnvFiles } from "../../cmd/cli/env-file.ts";
@@ -47,4 +48,27 @@ test("a line that cannot be read is named, and refused if it is one of ours", as
   for (const line of ["CONCORD_TOKEN_FILE tokens", "CONCORD_TOKEN_FILE: tokens", "set CONCORD_TOKEN_FILE=tokens"])
     await t.throwsAsync(load(t, `A=1\n${line}\n`), { message: /line 2 of .* cannot be read; write NAME=value/ });
   await t.throwsAsync(load(t, Buffer.from("\uFEFFCONCORD_TOKEN_FILE=tokens", "utf16le")), { message: /is UTF-16/ });
+});
+
+test("a valid line that will not do what it seems to keeps its meaning, and gets a warning", async (t) => {
+  const lines = [
+    "token-file = tokens",
+    "CONCORD_DATA=$HOME/store",
+    "CONCORD_MERGE=a=max",
+    "CONCORD_MERGE=b=min",
+    "http_proxy=$A",
+    "http_proxy=b",
+  ];
+  const { env, warnings } = await load(t, lines.join("\n"));
+  t.deepEqual(env, { "token-file": "tokens", CONCORD_DATA: "$HOME/store", CONCORD_MERGE: "b=min", http_proxy: "b" });
+  t.is(warnings.length, 3);
+  t.regex(
+    warnings.join("\n"),
+    /line 1 .* write CONCORD_TOKEN_FILE=value\n.*line 2 .* not expanded.*\n.*line 4 .* earlier line with CONCORD_MERGE/,
+  );
+});
+
+test("an empty file and the null device are valid", async (t) => {
+  t.deepEqual(await load(t, ""), { env: {}, warnings: [] });
+  t.deepEqual(loadEnvFiles([`--env-file=${devNull}`], {}, t.fail), []);
 });

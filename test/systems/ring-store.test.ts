@@ -36,6 +36,7 @@ test("nodes start from variables and a .env file, share the keys over TLS, and s
   const variables = `NODE_ID=overridden PORT=${b} SEED_NODE_ID=wrong SEED_NODE_ADDR="localhost:${a}" ${shared}`;
   writeFileSync(join(folder, ".env"), `# the second node\n${variables.replaceAll(" ", "\n")}\n`);
   t.regex((await run("concord")).output, /The file \.env was not read.*concord --env-file=\.env/);
+  t.regex((await run("true | concord --env-file=/dev/stdin")).output, /is a pipe.*name a file/);
   const two = start("NODE_ID=two concord --env-file .env");
   await two.prints("SEED_NODE_ID is ignored, because");
   const shares = await waitFor("the second node to hold its share", async () => {
