@@ -142,6 +142,7 @@ test("the metric, the log and doctor name the first certificate to expire, from 
     ["brief intermediate", [await issueLeaf(intermediate)], [intermediate, root]],
     ["brief root", [await issueLeaf(lasting), lasting], [root, brief]],
     [undefined, [await issueLeaf(root)], [brief, root]],
+    [undefined, [await issueLeaf(root), root, brief], [root]],
   ] as const) {
     const node = await startWith(t, chain, trusted);
     const client = createClient({ node: node.address, ca: pemOf(trusted) });

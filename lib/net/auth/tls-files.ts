@@ -61,16 +61,17 @@ export function firstExpiry(cert: string, ca: string | undefined): Pick<TlsIdent
   return { untilMs: expiryOf(first), expiringCa: first.raw.equals(chain[0]!.raw) ? undefined : first.subject.replaceAll("\n", ", ") };
 }
 
-/** Adds the issuers from the CA file. Of several that can replace each other, the longest-lived counts. */
-function chainOf(presented: readonly X509Certificate[], trusted: readonly X509Certificate[]): X509Certificate[] {
+/** The path that OpenSSL checks: it prefers issuers from the CA file. Of several that can replace each other, the longest-lived counts. */
+function chainOf([own, ...presented]: readonly X509Certificate[], trusted: readonly X509Certificate[]): X509Certificate[] {
   const longestFirst = trusted.toSorted((a, b) => expiryOf(b) - expiryOf(a));
-  const chain = new Set(presented);
+  const chain = new Set([own!]);
   for (const one of chain) {
-    const issuer = longestFirst.find((ca) => one.checkIssued(ca) && one.verify(ca.publicKey));
+    const candidates = trusted.includes(one) ? longestFirst : [...longestFirst, ...presented];
+    const issuer = candidates.find((ca) => one.checkIssued(ca) && one.verify(ca.publicKey));
     if (issuer !== undefined) chain.add(issuer);
   }
   // If none is an issuer, the file still serves to check the peers.
-  return chain.size > presented.length ? [...chain] : [...chain, ...longestFirst.slice(0, 1)];
+  return trusted.some((ca) => chain.has(ca)) ? [...chain] : [...chain, ...longestFirst.slice(0, 1)];
 }
 
 /** X509Certificate only parses the first certificate of a file. */
