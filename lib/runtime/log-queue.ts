@@ -81,7 +81,9 @@ class LogQueue {
 
 /** Node's own writes to a terminal block the process. A process that has changed its user can open only /dev/tty. */
 function reopen(stream: LogStream): Writable | undefined {
-  for (const path of [stream === process.stdout ? "/dev/stdout" : "/dev/stderr", "/dev/tty"]) {
+  // Elsewhere, opening /dev/stdout only duplicates the descriptor, which goes on blocking.
+  const own = process.platform === "linux" ? [stream === process.stdout ? "/dev/stdout" : "/dev/stderr"] : [];
+  for (const path of [...own, "/dev/tty"]) {
     try {
       const fd = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
       return new Writable({ write: (bytes: Buffer, _, done) => writeWhenReady(fd, bytes, done) });
