@@ -3,12 +3,14 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { RunningNode, ServeOptions } from "../../lib/server/serve.ts";
+import { startVoters } from "../server/primary/support.ts";
 import { freePorts } from "../support/ports.ts";
 import { startRing } from "../support/rings.ts";
+import { withTeardown, type Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { PYTHON } from "../torture/tools.ts";
 import { useMastodonTrends, useSidekiqMetrics } from "./applications/counters.ts";
-import { useBeeQueue, useSocketIo } from "./applications/libraries.ts";
+import { useBeeQueue, useExpressSession, useSocketIo } from "./applications/libraries.ts";
 import {
   installNewPython,
   NEW_PYTHON,
@@ -33,6 +35,7 @@ const APPLICATIONS: Readonly<Record<string, Use>> = {
   "RQ 1: results, a scheduled job, a retry, a dependency and a failure": (...nodes) => useRq(PYTHON, ...nodes),
   "RQ 2: the same": (...nodes) => useRq(NEW_PYTHON, ...nodes),
   "socket.io: fetchSockets() and a broadcast": (...nodes) => useSocketIo("channels", nodes),
+  "socket.io with its sharded adapter: the same": (...nodes) => useSocketIo("shard channels", nodes),
   "socket.io with its streams adapter: the same": (...nodes) => useSocketIo("streams", nodes),
   "Django Channels: a message, a group and flush()": useChannels,
   "Mastodon's commands for trends": useMastodonTrends,
@@ -55,6 +58,8 @@ export const section: Section = {
   npm: {
     ioredis: "^5.11.1",
     "bee-queue": "^2.0.0",
+    "express-session": "^1.19.0",
+    "connect-redis": "^9.0.0",
     "socket.io": "^4.8.4",
     "socket.io-client": "^4.8.4",
     "@socket.io/redis-adapter": "^8.3.0",
@@ -65,6 +70,7 @@ export const section: Section = {
     runChecks(
       [
         ...Object.entries(APPLICATIONS).map(([name, use]) => ({ name, run: () => onTwoNodes(use) })),
+        { name: "express-session: logins and logouts at two servers, with voters", run: () => withTeardown(useSessionsWithVoters) },
         { name: "redis-py's cluster client, on a ring", run: () => onRing({ scan: "slots" }, useClusterClient) },
         { name: "redis-cli --cluster check, on a ring", run: () => onRing({}, useClusterCheck) },
       ],
@@ -86,6 +92,10 @@ async function onTwoNodes(use: Use): Promise<void> {
     await Promise.all(nodes.map((node) => node.stop()));
     await rm(folder, { recursive: true, force: true });
   }
+}
+
+async function useSessionsWithVoters(t: Teardown): Promise<void> {
+  await useExpressSession((await startVoters(t)).nodes.slice(1));
 }
 
 async function onRing(options: Partial<ServeOptions>, use: (node: Pick<RunningNode, "port">) => Promise<void>): Promise<void> {

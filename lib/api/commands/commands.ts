@@ -3,7 +3,7 @@ import type { Command } from "./command.ts";
 import { BIT_FIELD_COMMANDS } from "./binary/bit-fields.ts";
 import { BIT_COMMANDS } from "./binary/bits.ts";
 import { HYPERLOGLOG_COMMANDS } from "./binary/hyperloglogs.ts";
-import { PUBLISH } from "./pubsub/commands.ts";
+import { PUBLISH, SPUBLISH } from "./pubsub/commands.ts";
 import { KEY_COMMANDS } from "./keys.ts";
 import { NUMBER_COMMANDS } from "./numbers.ts";
 import { COMBINATION_COMMANDS } from "./collections/combinations.ts";
@@ -51,6 +51,7 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...SORT_COMMANDS,
     ...MULTI_KEY_COMMANDS,
     PUBLISH,
+    SPUBLISH,
     ...scriptCommands(() => COMMANDS),
   ].map((command) => [command.name, command]),
 );

@@ -156,12 +156,13 @@ const KEYS_MAX = 100_000;
 
 const ENCODINGS = { string: "raw", hash: "hashtable", set: "hashtable", zset: "skiplist", list: "quicklist", stream: "stream" } as const;
 
-/** The members from which the size of a collection is estimated. */
+/** The members from which the size of a collection is estimated, if it has uncommitted changes. */
 const SAMPLES = 16;
 
 function sizeOf(stored: KvValue): number {
   const { collection } = stored;
   if (collection === undefined) return stored.value.length;
+  if (stored.approximateBytes !== undefined) return stored.approximateBytes;
   const sizes = take(collection.members(), SAMPLES).map(({ name, value }) => name.length + value.length);
   return Math.round((sizes.reduce((sum, size) => sum + size, 0) * collection.count) / (sizes.length || 1));
 }

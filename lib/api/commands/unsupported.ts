@@ -2,7 +2,6 @@
 
 const PLACES = "geo commands are left out: keep geohashes as scores in a sorted set";
 const SWAP = "a database is a key prefix: use MOVE for each key";
-const SHARDS = "channels are not sharded: use the command without the S";
 const FUNCTIONS = "functions are left out: send the script with EVAL";
 const ACLS = "ACLs are left out: give clients tokens with --token-file";
 const DUMPS = "Redis's serialisation format is left out: use concord export and concord import";
@@ -10,10 +9,10 @@ const DUMPS = "Redis's serialisation format is left out: use concord export and 
 const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
   [/^GEO[A-Z_]+$/, PLACES],
   [/^SWAPDB$/, SWAP],
-  [/^S(?:SUBSCRIBE|UNSUBSCRIBE|PUBLISH)$/, SHARDS],
   [/^(?:FUNCTION|FCALL(?:_RO)?)$/, FUNCTIONS],
   [/^ACL$/, ACLS],
   [/^(?:DUMP|RESTORE|MIGRATE)$/, DUMPS],
+  [/^MONITOR$/, "use concord watch, or INFO commandstats"],
   [/^RESET$/, "open a new connection instead"],
 ];
 

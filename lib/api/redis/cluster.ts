@@ -55,10 +55,14 @@ export const CLUSTER_COMMANDS: readonly SessionCommand[] = [
   })),
 ];
 
+/** As in Valkey, whose command line sends READONLY before it scans. */
+const ON_EVERY_NODE = CLUSTER_COMMANDS.filter(({ name }) => name.startsWith("READ"));
+
 export const STANDALONE: ClusterSupport = {
   mode: "standalone",
-  commands: [],
+  commands: ON_EVERY_NODE,
   run(name) {
+    if (ON_EVERY_NODE.some((command) => command.name === name)) return OK;
     throw new CommandError(unknownCommandMessage(name));
   },
 };

@@ -66,7 +66,7 @@ const SESSION_TABLE: ReadonlyMap<string, SessionCommand> = new Map(SESSION_COMMA
 const QUEUED_SESSION_COMMANDS = new Set(["PING", "ECHO", "UNWATCH", "SELECT"]);
 
 /** Commands of the shared table that touch no key. */
-const WITHOUT_DATABASE = new Set(["PUBLISH", "SCRIPT", "SCRIPT_RO", "TIME"]);
+const WITHOUT_DATABASE = new Set(["PUBLISH", "SPUBLISH", "SCRIPT", "SCRIPT_RO", "TIME"]);
 
 /** These words start lines of an HTTP request. A web page could send one with Redis commands in its body. */
 const HTTP_WORDS = new Set(["POST", "HOST:"]);
@@ -84,7 +84,7 @@ const PIPELINED_ARGUMENTS_MAX = 10_000;
 const CUT_OFF_SUBSCRIBER_MS = 1_000;
 
 const SUBSCRIBED_MODE_HINT =
-  "a subscribed client can only send (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT, unless it uses RESP3 (HELLO 3)";
+  "a subscribed client can only send (P|S)SUBSCRIBE, (P|S)UNSUBSCRIBE, PING and QUIT, unless it uses RESP3 (HELLO 3)";
 
 const ONLY_SENTINEL_HINT = "this port is only a Sentinel; use the address from SENTINEL GET-MASTER-ADDR-BY-NAME";
 

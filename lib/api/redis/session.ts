@@ -95,9 +95,15 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
   subscriptionCommand("PUNSUBSCRIBE", "[pattern ...]", "Unsubscribes from these patterns, or from all", (subscriptions, names) =>
     unsubscribe(subscriptions, "pattern", names),
   ),
+  subscriptionCommand("SSUBSCRIBE", "channel [channel ...]", "Subscribes to shard channels", (subscriptions, names) =>
+    subscribe(subscriptions, "shard", names),
+  ),
+  subscriptionCommand("SUNSUBSCRIBE", "[channel ...]", "Unsubscribes from these shard channels, or from all", (subscriptions, names) =>
+    unsubscribe(subscriptions, "shard", names),
+  ),
   {
     name: "PUBSUB",
-    usage: "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT",
+    usage: "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [channel ...]",
     count: [1, MANY],
     keys: NO_KEYS,
     about: "Describes the subscriptions on this node; NUMSUB counts those on all nodes",

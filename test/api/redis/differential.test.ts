@@ -190,6 +190,16 @@ test("corner cases get the same replies", async (t) => {
   }
 });
 
+test("shard channels get the same replies", async (t) => {
+  const connect = await startBoth(t);
+  const lines = [
+    "SUNSUBSCRIBE; SUBSCRIBE a; SSUBSCRIBE a; SSUBSCRIBE b; SSUBSCRIBE b; PSUBSCRIBE c*; PUBSUB SHARDCHANNELS a*; PUBSUB CHANNELS",
+    "PUBSUB SHARDNUMSUB a c; SPUBLISH c 1; SUNSUBSCRIBE a; UNSUBSCRIBE; SUNSUBSCRIBE; SUNSUBSCRIBE; PUBSUB SHARDCHANNELS",
+  ];
+  const [redis, node] = await connect("3");
+  for (const words of programOf(lines.join("; "))[0]!.commands) t.deepEqual(await node(...words), await redis(...words), words.join(" "));
+});
+
 test("the manual lists exactly the differences that this test knows", (t) => {
   const manual = readFileSync("examples/manual/redis-differences.md", "utf8");
   const section = manual.split("\n## ").find((text) => text.startsWith("What differs from Redis"))!;

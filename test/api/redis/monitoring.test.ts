@@ -82,3 +82,11 @@ test("WAIT and WAITAOF return once a peer has any number of writes, and time out
   );
   t.regex(await send("WAITAOF 1 0 0"), /^-ERR .*--data/);
 });
+
+test("what valkey-cli sends for --memkeys works, and MEMORY USAGE counts a list's few large elements", async (t) => {
+  const redis = new Redis((await startTestNode(t)).port, "127.0.0.1");
+  t.teardown(() => redis.disconnect());
+  t.deepEqual([await redis.readonly(), await redis.readwrite()], ["OK", "OK"]);
+  await redis.rpush("list", ...Array.from({ length: 100 }, (_, at) => (at % 30 === 29 ? "v".repeat(300_000) : "v")));
+  t.is(Math.floor((await redis.memory("USAGE", "list", "SAMPLES", 0))! / 10_000), 90);
+});

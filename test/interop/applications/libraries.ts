@@ -1,9 +1,10 @@
 /** Applications built on npm packages, which run in this process. */
 import assert from "node:assert/strict";
 import { once, type EventEmitter } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Redis } from "ioredis";
+import { createClient } from "redis";
 import type { RunningNode } from "../../../lib/server/serve.ts";
 import { waitFor } from "../../support/wait.ts";
 import { load } from "../section.ts";
@@ -72,11 +73,12 @@ interface SocketClient {
 }
 
 /** One socket.io server for each node, with two clients each. */
-export async function useSocketIo(carrier: "channels" | "streams", nodes: readonly RunningNode[]): Promise<void> {
+export async function useSocketIo(carrier: "channels" | "shard channels" | "streams", nodes: readonly RunningNode[]): Promise<void> {
   const { Redis: Client } = await load<{ readonly Redis: typeof Redis }>("ioredis");
   const { Server } = await load<{ readonly Server: new (http: unknown, options: object) => SocketServer }>("socket.io");
   const adapterName = carrier === "streams" ? "@socket.io/redis-streams-adapter" : "@socket.io/redis-adapter";
-  const { createAdapter } = await load<{ createAdapter(this: void, ...clients: Redis[]): unknown }>(adapterName);
+  const adapters = await load<Record<"createAdapter" | "createShardedAdapter", (...clients: Redis[]) => unknown>>(adapterName);
+  const createAdapter = adapters[carrier === "shard channels" ? "createShardedAdapter" : "createAdapter"];
   const { io } = await load<{ io(this: void, url: string, options: object): SocketClient }>("socket.io-client");
   const [connections, servers, clients]: [Redis[], SocketServer[], SocketClient[]] = [[], [], []];
   try {
@@ -108,5 +110,44 @@ export async function useSocketIo(carrier: "channels" | "streams", nodes: readon
     for (const client of clients) client.close();
     for (const server of servers) await server.close();
     for (const connection of connections) await connection.quit();
+  }
+}
+
+type Session = { user?: string; destroy(done: () => void): void };
+type Middleware = (request: IncomingMessage, response: ServerResponse, next: () => void) => void;
+
+/** One express-session server for each node. A user's requests alternate between them. */
+export async function useExpressSession(nodes: readonly Pick<RunningNode, "port">[]): Promise<void> {
+  const { default: session } = await load<{ readonly default: (options: object) => Middleware }>("express-session");
+  const { RedisStore } = await load<{ readonly RedisStore: new (options: object) => unknown }>("connect-redis");
+  const clients = await Promise.all(nodes.map(({ port }) => createClient({ url: `redis://127.0.0.1:${port}` }).connect()));
+  const servers = clients.map((client) => {
+    const withSession = session({ store: new RedisStore({ client }), secret: "test", resave: false, saveUninitialized: false });
+    return createServer((request, response) =>
+      withSession(request, response, () => {
+        const own = (request as IncomingMessage & { session: Session }).session;
+        if (request.url === "/login") own.user = "ann";
+        if (request.url === "/logout") own.destroy(() => response.end());
+        else response.end(own.user);
+      }),
+    ).listen(0, "127.0.0.1");
+  });
+  try {
+    await Promise.all(servers.map((server) => once(server, "listening")));
+    let turn = 0;
+    const get = async (path: string, cookie = "") => {
+      const { port } = servers[turn++ % servers.length]!.address() as AddressInfo;
+      const response = await fetch(`http://127.0.0.1:${port}${path}`, { headers: { cookie } });
+      return { user: await response.text(), cookie: response.headers.getSetCookie()[0]?.split(";")[0] };
+    };
+    for (let login = 0; login < 80; login++) {
+      const { cookie } = await get("/login");
+      assert.equal((await get("/", cookie)).user, "ann");
+      await get("/logout", cookie);
+      assert.equal((await get("/", cookie)).user, "");
+    }
+  } finally {
+    for (const server of servers) server.close().closeAllConnections();
+    for (const client of clients) client.destroy();
   }
 }

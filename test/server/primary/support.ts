@@ -6,7 +6,7 @@ import { send } from "../../support/http.ts";
 import { startCluster, startProxiedCluster, startTimedNode, until, type OptionsOf, type TestNode } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
 import { openProxy } from "../../support/proxy.ts";
-import { temporaryFolder } from "../../support/teardown.ts";
+import { temporaryFolder, type Teardown } from "../../support/teardown.ts";
 
 /** No node takes over, or goes on alone, because the machine is busy. */
 export const PRIMARY = { primary: true, failoverMs: 30_000, timeoutMs: 60_000 } as const;
@@ -57,7 +57,7 @@ export async function startBehindProxies<Proxy extends { readonly url: string }>
 }
 
 /** Three voters, and then the members that do not vote. Peers reach each other through proxies, and clients directly. The primary comes first. */
-export async function startVoters(t: ExecutionContext, count = 3, optionsOf: OptionsOf = () => ({})) {
+export async function startVoters(t: Teardown, count = 3, optionsOf: OptionsOf = () => ({})) {
   const [home, ports] = [await temporaryFolder(t), await freePorts(2 * count)];
   const proxies = await Promise.all(ports.slice(count).map((port) => openProxy(t, port)));
   const [peers, names] = [proxies.map(({ url }) => url), range(count).map((at) => `node${at + 1}`)];

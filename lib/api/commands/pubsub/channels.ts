@@ -43,7 +43,7 @@ export interface Channels {
   /** Called when a channel or pattern gets its first subscriber or loses its last. */
   onChange(changed: () => void): void;
   /** The channels that have subscribers. */
-  channels(): readonly string[];
+  channels(kind?: "channel" | "shard"): readonly string[];
   countSubscribers(channel: Uint8Array): number;
   /** The subscribers of each channel on all nodes that are up. */
   readonly countEverywhere: CountSubscribers;
@@ -52,15 +52,23 @@ export interface Channels {
   hasSubscribersFor(prefix: string): boolean;
 }
 
-export type SubscriptionKind = "channel" | "pattern";
+export type SubscriptionKind = "channel" | "pattern" | "shard";
+
+/** Every node gets every message, so a shard channel is an ordinary one under a name of its own. Patterns do not match it. */
+const SHARD_PREFIX = "\0shard\0";
+
+export function shardChannel(name: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.from(SHARD_PREFIX), name]);
+}
 
 export interface Subscriptions {
   readonly count: number;
   /** About the memory that they take. */
   readonly bytes: number;
-  /** Returns the new number of subscriptions. Throws CommandError. */
+  /** Returns the new number of subscriptions. As in Redis, shard channels are counted apart. Throws CommandError. */
   add(kind: SubscriptionKind, name: string): number;
   remove(kind: SubscriptionKind, name: string): number;
+  countLike(kind: SubscriptionKind): number;
   names(kind: SubscriptionKind): readonly string[];
   close(): void;
 }
@@ -93,20 +101,21 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
   const reserved = new Set<string>();
 
   const subscribersAt = (kind: SubscriptionKind, name: string): Set<Subscriber> | undefined =>
-    kind === "channel" ? channels.get(name) : patterns.get(name)?.subscribers;
+    kind === "pattern" ? patterns.get(name)?.subscribers : channels.get(storedName(kind, name));
 
   const countSubscribers = (channel: Uint8Array): number => channels.get(latin1Of(channel))?.size ?? 0;
 
   const register = (kind: SubscriptionKind, name: string): Set<Subscriber> => {
     const subscribers = new Set<Subscriber>();
-    if (kind === "channel") channels.set(name, subscribers);
-    else patterns.set(name, { glob: parseGlob(name), subscribers });
+    if (kind === "pattern") patterns.set(name, { glob: parseGlob(name), subscribers });
+    else channels.set(storedName(kind, name), subscribers);
     return subscribers;
   };
 
   const deliver = ({ channel, message }: Publication): number => {
     const name = latin1Of(channel);
     if (reserved.has(name)) return 0;
+    if (name.startsWith(SHARD_PREFIX)) return sendToAll(channels.get(name), ["smessage", channel.subarray(SHARD_PREFIX.length), message]);
     let receivers = sendToAll(channels.get(name), ["message", channel, message]);
     for (const [pattern, { glob, subscribers }] of patterns)
       if (matches(glob, name)) receivers += sendToAll(subscribers, ["pmessage", Buffer.from(pattern, "latin1"), channel, message]);
@@ -126,21 +135,23 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
   };
 
   const open = (subscriber: Subscriber): Subscriptions => {
-    const own = { channel: new Set<string>(), pattern: new Set<string>() };
-    const nameBytes = { channel: 0, pattern: 0 };
+    const own = { channel: new Set<string>(), pattern: new Set<string>(), shard: new Set<string>() };
+    const nameBytes = { channel: 0, pattern: 0, shard: 0 };
     // These are fields and not getters because they are read for every command.
-    const recount = (): number => {
-      subscriptions.bytes = nameBytes.channel + MEMORY_PER_PATTERN_BYTE * nameBytes.pattern;
-      return (subscriptions.count = own.channel.size + own.pattern.size);
+    const recount = (kind: SubscriptionKind): number => {
+      subscriptions.bytes = nameBytes.channel + nameBytes.shard + MEMORY_PER_PATTERN_BYTE * nameBytes.pattern;
+      subscriptions.count = own.channel.size + own.pattern.size + own.shard.size;
+      return subscriptions.countLike(kind);
     };
     const subscriptions: Subscriptions & { count: number; bytes: number } = {
       count: 0,
       bytes: 0,
       add(kind, name) {
-        if (own[kind].has(name)) return recount();
-        if (recount() >= SUBSCRIPTIONS_MAX)
+        if (own[kind].has(name)) return recount(kind);
+        if (subscriptions.count >= SUBSCRIPTIONS_MAX)
           throw new CommandError(`ERR a client can subscribe to at most ${SUBSCRIPTIONS_MAX} channels and patterns`);
         checkChannel(name);
+        if (kind === "channel" && name.startsWith(SHARD_PREFIX)) throw new CommandError("ERR this name is reserved for shard channels");
         if (kind === "pattern" && nameBytes.pattern + name.length > PATTERN_BYTES_PER_CLIENT)
           throw new CommandError(`ERR the patterns of a client are limited to ${PATTERN_BYTES_PER_CLIENT} bytes together`);
         own[kind].add(name);
@@ -148,21 +159,22 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
         const existing = subscribersAt(kind, name);
         (existing ?? register(kind, name)).add(subscriber);
         if (existing === undefined) for (const callback of changed) callback();
-        return recount();
+        return recount(kind);
       },
       remove(kind, name) {
-        if (!own[kind].delete(name)) return recount();
+        if (!own[kind].delete(name)) return recount(kind);
         nameBytes[kind] -= name.length;
         const subscribers = subscribersAt(kind, name)!;
         subscribers.delete(subscriber);
-        if (subscribers.size > 0) return recount();
-        (kind === "channel" ? channels : patterns).delete(name);
+        if (subscribers.size > 0) return recount(kind);
+        (kind === "pattern" ? patterns : channels).delete(storedName(kind, name));
         for (const callback of changed) callback();
-        return recount();
+        return recount(kind);
       },
+      countLike: (kind) => (kind === "shard" ? own.shard.size : own.channel.size + own.pattern.size),
       names: (kind) => [...own[kind]],
       close() {
-        for (const kind of ["channel", "pattern"] as const) for (const name of own[kind]) subscriptions.remove(kind, name);
+        for (const kind of ["channel", "pattern", "shard"] as const) for (const name of own[kind]) subscriptions.remove(kind, name);
       },
     };
     return subscriptions;
@@ -181,7 +193,10 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
     onChange: (callback) => {
       changed.push(callback);
     },
-    channels: () => [...channels.keys()],
+    channels(kind = "channel") {
+      const names = [...channels.keys()].filter((name) => name.startsWith(SHARD_PREFIX) === (kind === "shard"));
+      return kind === "shard" ? names.map((name) => name.slice(SHARD_PREFIX.length)) : names;
+    },
     countSubscribers,
     async countEverywhere(names) {
       const elsewhere = names.length === 0 ? [] : await countAtPeers?.(names);
@@ -199,6 +214,10 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
       return false;
     },
   };
+}
+
+function storedName(kind: SubscriptionKind, name: string): string {
+  return kind === "shard" ? SHARD_PREFIX + name : name;
 }
 
 /** A subscriber's costly pattern must not fail the publisher. */

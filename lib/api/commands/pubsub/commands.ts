@@ -3,7 +3,7 @@ import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { NO_KEYS, type Command } from "../command.ts";
 import { parseGlob } from "../glob.ts";
 import { Push, CommandError, MultiReply, sizeOfReply, type Reply } from "../reply.ts";
-import { checkChannel, type Channels, type SubscriptionKind, type Subscriptions } from "./channels.ts";
+import { checkChannel, shardChannel, type Channels, type SubscriptionKind, type Subscriptions } from "./channels.ts";
 
 export const PUBLISH: Command = {
   name: "PUBLISH",
@@ -22,7 +22,21 @@ export const PUBLISH: Command = {
   },
 };
 
-const REPLY_KINDS = { channel: ["subscribe", "unsubscribe"], pattern: ["psubscribe", "punsubscribe"] } as const;
+export const SPUBLISH: Command = {
+  ...PUBLISH,
+  name: "SPUBLISH",
+  about: "Like PUBLISH, for the subscribers of a shard channel",
+  run({ channels }, [channel, message]) {
+    checkChannel(channel!);
+    return channels.publish({ channel: shardChannel(channel!), message: Buffer.from(message!) });
+  },
+};
+
+const REPLY_KINDS = {
+  shard: ["ssubscribe", "sunsubscribe"],
+  channel: ["subscribe", "unsubscribe"],
+  pattern: ["psubscribe", "punsubscribe"],
+} as const;
 
 export function subscribe(subscriptions: Subscriptions, kind: SubscriptionKind, names: readonly Buffer[]): Reply {
   return new MultiReply(names.map((name) => new Push([REPLY_KINDS[kind][0], name, subscriptions.add(kind, name.toString("latin1"))])));
@@ -32,19 +46,24 @@ export function subscribe(subscriptions: Subscriptions, kind: SubscriptionKind, 
 export function unsubscribe(subscriptions: Subscriptions, kind: SubscriptionKind, names: readonly Buffer[]): Reply {
   const args = names.length > 0 ? names : subscriptions.names(kind).map((name) => Buffer.from(name, "latin1"));
   const word = REPLY_KINDS[kind][1];
-  if (args.length === 0) return new Push([word, null, subscriptions.count]);
+  if (args.length === 0) return new Push([word, null, subscriptions.countLike(kind)]);
   return new MultiReply(args.map((name) => new Push([word, name, subscriptions.remove(kind, name.toString("latin1"))])));
 }
 
 export function runPubsub(channels: Channels, word: string, args: readonly Buffer[]): Reply | Promise<Reply> {
   if (word === "NUMPAT" && args.length === 0) return channels.patterns();
-  if (word === "NUMSUB") return channels.countEverywhere(args).then((counts) => args.flatMap((name, i) => [name, counts[i]!]));
-  if (word !== "CHANNELS" || args.length > 1)
+  const kind = word.startsWith("SHARD") ? "shard" : "channel";
+  const question = word.replace(/^SHARD/, "");
+  if (question === "NUMSUB")
+    return channels
+      .countEverywhere(kind === "shard" ? args.map(shardChannel) : args)
+      .then((counts) => args.flatMap((name, i) => [name, counts[i]!]));
+  if (question !== "CHANNELS" || args.length > 1)
     throw new CommandError(
-      `ERR unknown subcommand '${word.slice(0, 40)}': PUBSUB takes CHANNELS [pattern], NUMSUB [channel ...] and NUMPAT`,
+      `ERR unknown subcommand '${word.slice(0, 40)}': PUBSUB takes [SHARD]CHANNELS [pattern], [SHARD]NUMSUB [channel ...] and NUMPAT`,
     );
   const glob = args.length === 0 ? undefined : parseGlob(args[0]!.toString("latin1"));
-  const names = channels.channels().filter((name) => glob?.matches(name) !== false);
+  const names = channels.channels(kind).filter((name) => glob?.matches(name) !== false);
   new ReplyBudget().spend(names.length, sizeOfReply(names));
   return names.map((name) => Buffer.from(name, "latin1"));
 }

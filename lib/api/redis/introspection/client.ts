@@ -54,7 +54,12 @@ function lineAbout({ id, address, name, store, subscriptions, transaction, proto
   const flags = (subscriptions.count > 0 ? "P" : "") + (transaction.isOpen ? "x" : "") + (activity.isBlocked ? "b" : "");
   const fields = {
     ...{ id, addr: address, name, db: store.database },
-    ...{ sub: subscriptions.names("channel").length, psub: subscriptions.names("pattern").length, resp: protocol },
+    ...{
+      sub: subscriptions.names("channel").length,
+      psub: subscriptions.names("pattern").length,
+      ssub: subscriptions.countLike("shard"),
+      resp: protocol,
+    },
     ...{ laddr: activity.localEndpoint, age: secondsSince(activity.openedMs), idle: secondsSince(activity.commandMs) },
     ...{ flags: flags || "N", multi: transaction.queued ?? -1, cmd: activity.command?.toLowerCase() ?? "NULL", user: "default" },
     ...{ qbuf: activity.inputBytes, "qbuf-free": 0, "argv-mem": 0, obl: 0, oll: 0, omem: activity.outputBytes },

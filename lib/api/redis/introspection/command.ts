@@ -88,7 +88,7 @@ function keysIn(commands: Table, [first, ...args]: readonly Buffer[]): Reply {
   const name = optionName(first);
   const found = find(commands, `${name}|${optionName(args[0])}`) ?? find(commands, name);
   if (found === undefined) throw new CommandError("ERR Invalid command specified");
-  if (found.facts.keySpecs.length === 0) throw new CommandError("ERR The command has no key arguments");
+  if (found.facts.keySpecs.every(({ flags }) => flags === "not_key")) throw new CommandError("ERR The command has no key arguments");
   const arity = arityOf(found);
   if (arity > 0 ? args.length + 1 !== arity : args.length + 1 < -arity)
     throw new CommandError("ERR Invalid number of arguments specified for command");

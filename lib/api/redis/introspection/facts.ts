@@ -187,8 +187,10 @@ const STREAMS: readonly Row[] = [
 const CHANNELS: readonly Row[] = [
   ["PUBLISH", "pubsub loading stale fast"],
   ["SUBSCRIBE UNSUBSCRIBE PSUBSCRIBE PUNSUBSCRIBE", "pubsub noscript loading stale"],
+  ["SPUBLISH", "pubsub loading stale fast", [at(1, "not_key")]],
+  ["SSUBSCRIBE SUNSUBSCRIBE", "pubsub noscript loading stale", [from(1, "not_key")]],
   ["PUBSUB", ""],
-  ["PUBSUB|CHANNELS:-2 PUBSUB|NUMSUB:-2 PUBSUB|NUMPAT:2", "pubsub loading stale"],
+  ["PUBSUB|CHANNELS:-2 PUBSUB|NUMSUB:-2 PUBSUB|NUMPAT:2 PUBSUB|SHARDCHANNELS:-2 PUBSUB|SHARDNUMSUB:-2", "pubsub loading stale"],
 ];
 
 const SCRIPTS: readonly Row[] = [
