@@ -163,6 +163,7 @@ export function createKv(deps: KvDeps): NodeKv {
       return withMembers(bytes, own, show({ digestKey, policies, nowMs }, bytes, own), nowMs);
     },
 
+    keyCount: () => stores.totals().keyCount,
     track: (wanted) => node.changes.track(wanted),
     hasSpace: (bytes) => node.hasSpace(bytes),
 
@@ -264,6 +265,7 @@ export function createKv(deps: KvDeps): NodeKv {
         lastRepair = newestUsefulRepair(event.receipt, lastRepair);
       }
       operatorRepairs.onEvent(event);
+      if (event.kind === "scrub-ended") collections.pages.clear();
       if (event.kind === "lost-deleted" && !isMemberKey(event.key))
         notifyWatchers(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
       // Watchers got no events while the collection was incomplete.
