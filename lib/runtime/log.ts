@@ -27,8 +27,8 @@ export interface LogOptions {
   readonly stream?: LogStream | undefined;
 }
 
-/** Log lines contain text from peers, which must not be able to inject line breaks or terminal escape sequences. */
-const CONTROL = /[\u0000-\u001f\u007f-\u009f]/g;
+/** Log lines contain text from peers and clients, which must not inject line breaks or escape sequences, or reverse the line. */
+const CONTROL = /[\u0000-\u001f\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g;
 
 /** The numeric levels of consola. */
 const LEVELS: Readonly<Record<LogLevel, number>> = { error: 0, warn: 1, info: 3, debug: 4 };

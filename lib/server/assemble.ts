@@ -109,7 +109,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const broker = brokerOf(resources, core, keyspace, options);
   const links = createLinks({ node, httpLinks, keyspace, broker, log, isFilling: core.isFilling });
   const { transport } = links;
-  const { runner, broadcast } = createCommands({ node, keyspace, transport, policies, valueBytesMax, clock, random, log, later });
+  const { runner, broadcast } = createCommands({ node, keyspace, transport, policies, valueBytesMax, clock, random, log, later, parts });
   const sentinel =
     primary && (await modes.primary!.createSentinel({ node, part: primary, channels: runner.store.channels, publish, server }));
   const members = createMembers({ name, node, replica, links: httpLinks, clock, group: agreement });

@@ -7,6 +7,8 @@ import type { Transport } from "../core/wire/transport.ts";
 import { Broadcast, type BroadcastDeps } from "../cluster/node/broadcast.ts";
 import type { Node } from "../cluster/node/node.ts";
 import { createCommandRunner, type CommandRunner } from "../api/commands/runner.ts";
+import { createDeletionLog } from "./observability/deletion-log.ts";
+import type { NodeParts } from "./parts.ts";
 
 export interface CommandsDeps extends Pick<BroadcastDeps, "later"> {
   readonly transport: Transport;
@@ -17,6 +19,7 @@ export interface CommandsDeps extends Pick<BroadcastDeps, "later"> {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
+  readonly parts: NodeParts;
 }
 
 export interface Commands {
@@ -37,6 +40,8 @@ export function createCommands(deps: CommandsDeps): Commands {
     onLost: (peer) => log.write("warn", `${peer} cannot keep up with the messages published on this node; some were dropped`),
   });
   const nowMs = (): number => clock.now().wallMs;
+  const deletions = createDeletionLog(log);
+  deps.parts.add(deletions);
   const runner = createCommandRunner({
     kv: keyspace.firstCopy === undefined ? keyspace.kv : refusingUnfetched(keyspace.kv, (key) => keyspace.lacks(key)),
     keyspace,
@@ -45,6 +50,7 @@ export function createCommands(deps: CommandsDeps): Commands {
     policies,
     valueBytesMax,
     nowMs,
+    onBulkDeletion: deletions.add,
     toPeers: (publication) => broadcast.publish(publication),
     countAtPeers: (channels) => broadcast.countSubscribers(channels),
   });

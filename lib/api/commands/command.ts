@@ -50,6 +50,7 @@ export interface CommandContext {
   /** For scripts, and for commands that name no key. Keys among the arguments already have their database's prefix (databases.ts). */
   readonly database: number;
   readonly client: Requester;
+  readonly onBulkDeletion?: ((deletion: BulkDeletion) => void) | undefined;
   readonly valueBytesMax: number;
   readonly isInScript?: boolean;
   /** Commands about the node that scripts may call. The Redis server adds them, because it has the figures. */
@@ -58,6 +59,19 @@ export interface CommandContext {
   readonly drafts?: readonly Draft[];
   /** For a Redis Cluster client: selects the keys that this node lists and counts, by the names that the client uses. */
   readonly ownKeys?: (() => Promise<(key: string) => boolean>) | undefined;
+}
+
+/** A request that has deleted keys by a scope, on any interface. */
+export interface BulkDeletion {
+  readonly client: Requester;
+  readonly kind: "FLUSHALL" | "FLUSHDB" | "prefix" | "batch";
+  /** The client's text. */
+  readonly scope?: string;
+  /** Undefined for all. */
+  readonly database: number | undefined;
+  readonly keys: number;
+  /** The client may send another request for the same deletion. */
+  readonly mayContinue?: boolean;
 }
 
 /** May be called again after a conflict. If it throws, nothing is written. */

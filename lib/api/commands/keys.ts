@@ -144,8 +144,8 @@ export const KEY_COMMANDS: readonly Command[] = [
       return word === "REFCOUNT" ? 1 : ENCODINGS[values.kindOf(keyOf(key!), current)];
     },
   },
-  flushCommand("FLUSHDB", "this database", ({ database }) => [databasePrefix(database)]),
-  flushCommand("FLUSHALL", "all databases", () => ALL_DATABASES),
+  flushCommand("FLUSHDB", "this database"),
+  flushCommand("FLUSHALL", "all databases"),
 ];
 
 /** What is read at a time, before yielding to other clients. Listing a key reads its value. */
@@ -204,7 +204,7 @@ function deleteCommand(name: string): Command {
   };
 }
 
-function flushCommand(name: string, what: string, prefixesOf: (store: CommandContext) => readonly string[]): Command {
+function flushCommand(name: "FLUSHDB" | "FLUSHALL", what: string): Command {
   return {
     name,
     usage: "[ASYNC | SYNC]",
@@ -215,11 +215,14 @@ function flushCommand(name: string, what: string, prefixesOf: (store: CommandCon
     about: `Deletes the keys of ${what} that this node can see; the deletions replicate`,
     async run(store, [mode]) {
       if (!["", "ASYNC", "SYNC"].includes(optionName(mode))) throw syntaxError(`${name} takes ASYNC or SYNC`);
+      const database = name === "FLUSHDB" ? store.database : undefined;
       const bulk = new BulkWrite();
       try {
-        for (const prefix of prefixesOf(store)) await deleteAll(store, prefix, bulk);
+        for (const prefix of database === undefined ? ALL_DATABASES : [databasePrefix(database)]) await deleteAll(store, prefix, bulk);
       } catch (error) {
         throw errorOfSplitWrite([error], bulk.stored, `${bulk.stored} keys are deleted, and others may remain`);
+      } finally {
+        store.onBulkDeletion?.({ client: store.client, kind: name, database, keys: bulk.stored });
       }
       return OK;
     },

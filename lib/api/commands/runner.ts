@@ -33,7 +33,7 @@ import { WatchNotes } from "./transactions/watch-notes.ts";
 import { isTurnOver, nextTurn, takeTurns } from "./turns.ts";
 import { createValues } from "./values.ts";
 
-export interface RunnerDeps {
+export interface RunnerDeps extends Pick<CommandContext, "onBulkDeletion"> {
   readonly kv: LocalKv;
   /** By default `kv` has every key. */
   readonly keyspace?: Keyspace;
@@ -75,6 +75,7 @@ export function createCommandRunner({
   nowMs,
   toPeers,
   countAtPeers,
+  onBulkDeletion,
 }: RunnerDeps): CommandRunner {
   const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
   const values = createValues(keys, policies);
@@ -86,7 +87,7 @@ export function createCommandRunner({
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
     ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },
-    ...{ valueBytesMax, nodeCommands: new Map() },
+    ...{ valueBytesMax, nodeCommands: new Map(), onBulkDeletion },
   };
   return {
     store,

@@ -1,5 +1,5 @@
 /** Helpers for both adapters: multi-key operations, and shortening of keys that exceed a node's limit. */
-import type { Calls, ManyCalls, PutEntry } from "../sdk/types.ts";
+import type { Calls, DeleteManyOptions, ManyCalls, PutEntry } from "../sdk/types.ts";
 
 /** The multi-key methods are optional, because an application may pass its own implementation. */
 export type AdaptedClient = Calls<Record<string, unknown>> & Partial<ManyCalls>;
@@ -25,8 +25,8 @@ export async function writeValues(store: AdaptedClient, entries: readonly PutEnt
 const KEYS_MAX = 1_000;
 
 /** Returns how many of the keys existed. */
-export async function removeKeys(store: AdaptedClient, keys: readonly string[]): Promise<number> {
-  if (store.deleteMany !== undefined) return store.deleteMany(keys);
+export async function removeKeys(store: AdaptedClient, keys: readonly string[], options?: DeleteManyOptions): Promise<number> {
+  if (store.deleteMany !== undefined) return store.deleteMany(keys, options);
   let removed = 0;
   for (let from = 0; from < keys.length; from += KEYS_MAX) {
     const operations = keys.slice(from, from + KEYS_MAX).map((key) => ({ op: "delete", key }) as const);
@@ -37,14 +37,15 @@ export async function removeKeys(store: AdaptedClient, keys: readonly string[]):
 
 /** Not atomic: keys written during the call may survive. */
 export async function removeAll(store: AdaptedClient, prefix: string): Promise<void> {
+  const options = { scope: `clear prefix=${prefix}` };
   let keys: string[] = [];
   for await (const { key } of store.list({ prefix, values: false })) {
     keys.push(key);
     if (keys.length < KEYS_MAX) continue;
-    await removeKeys(store, keys);
+    await removeKeys(store, keys, options);
     keys = [];
   }
-  await removeKeys(store, keys);
+  await removeKeys(store, keys, options);
 }
 
 /** A node's limit for the length of a key. */

@@ -42,6 +42,7 @@ export type {
   Counted,
   CountOptions,
   DatabasesOptions,
+  DeleteManyOptions,
   Entry,
   FolderOptions,
   Found,

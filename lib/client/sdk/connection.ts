@@ -55,7 +55,7 @@ export const OPTIONS = {
   batch: [1, ...COPIES],
   getMany: [1, ...CALL],
   putMany: [1, ...COPIES],
-  deleteMany: [1, ...COPIES],
+  deleteMany: [1, ...COPIES, "scope"],
   list: [0, ...CALL, "prefix", "values", "onUnavailable", "match", "type", "start", "end", "reverse", "limit", "separator"],
   folders: [0, ...CALL, "prefix", "separator"],
   count: [0, ...CALL, "prefix", "allDatabases", "onUnavailable"],
@@ -85,6 +85,7 @@ function checkingOptions<Methods extends object>(methods: Methods): Methods {
       warnOfUnknownOptions(name, args[at], known);
       if ((name === "batch" || name === "putMany") && Array.isArray(args[0]))
         for (const one of args[0]) warnOfUnknownOptions(`an entry of ${name}`, one, OF_OPERATION);
+      if (name === "deleteMany" && !Array.isArray(args[0])) warnOfUnknownOptions(name, args[0], OPTIONS.list.slice(1) as string[]);
       return method(...args);
     };
   }

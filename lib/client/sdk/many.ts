@@ -8,11 +8,21 @@
  */
 import { ClientError } from "./error.ts";
 import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
-import { listFolders } from "./list.ts";
+import { listFolders, listKeys } from "./list.ts";
 import { withOutcome, type Nodes } from "./nodes.ts";
 import type { SessionMemory } from "./session.ts";
 import { onAbort } from "./signals.ts";
-import type { BatchOperation, BatchResult, CopiesOptions, Found, IncrementOperation, ManyCalls, SeenOfKey } from "./types.ts";
+import type {
+  BatchOperation,
+  BatchResult,
+  CopiesOptions,
+  DeleteManyOptions,
+  Found,
+  IncrementOperation,
+  ManyCalls,
+  RangeOptions,
+  SeenOfKey,
+} from "./types.ts";
 import { bytesIn, toWireValue, jsonOf, queryOf, typeOf, type WireValue, type ValueCodec } from "./value.ts";
 
 /** A node's limit per request. */
@@ -165,22 +175,31 @@ export function coalesceReads(readOne: ReadOne, readMany: ReadMany): ReadOne {
   };
 }
 
-export type Batch = (operations: readonly Operation[], options?: CopiesOptions) => Promise<readonly BatchResult[]>;
+export type Batch = (operations: readonly Operation[], options?: DeleteManyOptions) => Promise<readonly BatchResult[]>;
 
 /** A batch becomes durable atomically on one node. In a session, each write carries its key's token. */
 export function createBatch(nodes: Nodes, memory: SessionMemory | undefined): Batch {
-  const send = async (operations: readonly Operation[], { signal, copies = 1 }: CopiesOptions): Promise<readonly BatchResult[]> => {
+  const send = async (
+    operations: readonly Operation[],
+    { signal, copies = 1, scope }: DeleteManyOptions,
+  ): Promise<readonly BatchResult[]> => {
     const written = operations.map((operation) => encodeOperation(operation, nodes.codec, memory));
-    const path = copies === 1 ? "/v1/batch" : `/v1/batch?w=${copies}`;
+    const path = `/v1/batch${queryOf({ w: copies !== 1 && copies, scope })}`;
     const request = { method: "POST", path, headers: HEADERS, body: jsonOf({ operations: written }), signal, accepted: [200] } as const;
     const before = catchUpRequest(
       written.filter(({ token }) => token === undefined).map(({ key }) => key),
       memory,
       signal,
     );
-    const { results } = parseJsonReply(await nodes.request({ kind: "write", request, before, waitsForCopies: copies > 1 })) as {
-      readonly results: readonly BatchResult[];
-    };
+    let reply: Reply;
+    try {
+      reply = await nodes.request({ kind: "write", request, before, waitsForCopies: copies > 1 });
+    } catch (error) {
+      // An older node refuses the parameter, and has then written nothing.
+      if (error instanceof ClientError && error.field === "scope") return send(operations, { ...(signal && { signal }), copies });
+      throw error;
+    }
+    const { results } = parseJsonReply(reply) as { readonly results: readonly BatchResult[] };
     for (const { key, changed, token } of results) {
       if (changed) memory?.saw(key, token);
       else memory?.sawMissing(key);
@@ -267,6 +286,34 @@ export function createMany({ nodes, memory, readMany, batch }: ManyDeps): ManyCa
     return deleted;
   };
 
+  const deleteListed = async (range: RangeOptions, options: DeleteManyOptions): Promise<number> => {
+    const listed = listKeys(nodes, { ...options, ...range, values: false });
+    let deleted = 0;
+    await inRequests(options, async (copies) => {
+      const part: BatchOperation[] = [];
+      for (let next; part.length < KEYS_MAX && (next = await listed.next()).done !== true;)
+        part.push({ op: "delete", key: next.value.key });
+      if (part.length > 0) deleted += (await batch(part, { ...options, copies })).filter(({ changed }) => changed).length;
+      return part.length === KEYS_MAX;
+    });
+    return deleted;
+  };
+
+  const deleteRange = (range: RangeOptions, given: DeleteManyOptions): Promise<number> => {
+    const { prefix, match, type, start, end, separator, limit, reverse, signal } = range;
+    const options = { ...(signal && { signal }), ...given };
+    const filters = Object.entries({ match, type, start, end, separator, limit }).filter(([, value]) => value !== undefined);
+    if ("prefix" in range && filters.length === 0) return deletePrefix(prefix!, options);
+    // An empty text often comes from an unset variable, and would widen the deletion.
+    const isNarrow = "prefix" in range ? prefix : (match ?? type ?? start ?? end);
+    if (!isNarrow || filters.some(([, value]) => value === ""))
+      throw new ClientError("invalid", "deleteMany needs keys, or a prefix, match, type, start or end, and none of these may be empty");
+    return deleteListed(range, {
+      scope: decodeURIComponent(queryOf({ prefix, ...Object.fromEntries(filters), reverse }).slice(1)),
+      ...options,
+    });
+  };
+
   return {
     async getMany(keys: readonly string[], { signal } = {}) {
       if (keys.length === 0) return [];
@@ -279,7 +326,7 @@ export function createMany({ nodes, memory, readMany, batch }: ManyDeps): ManyCa
         options,
       ),
     async deleteMany(keys, options = {}) {
-      if ("prefix" in keys) return deletePrefix(keys.prefix, options);
+      if (!(Symbol.iterator in keys)) return deleteRange(keys, options);
       const operations = [...new Set(keys)].map((key) => ({ op: "delete", key }) as const);
       return (await sendInBatches(operations, options)).filter(({ changed }) => changed).length;
     },

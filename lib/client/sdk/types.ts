@@ -91,6 +91,11 @@ export interface CopiesOptions extends CallOptions {
   readonly copies?: number;
 }
 
+export interface DeleteManyOptions extends CopiesOptions {
+  /** Describes the given keys, such as "all drafts". The node then logs their deletion, as it does for a prefix or a filter. */
+  readonly scope?: string;
+}
+
 export interface ConditionOptions extends CopiesOptions {
   /** Write only if the key has this ETag. Checked only on the node that accepts the write. */
   readonly ifMatch?: string;
@@ -451,8 +456,8 @@ export interface ManyCalls<S = Record<string, unknown>> {
   getMany<T = Unset, const K extends Key<S> = Key<S>>(keys: readonly K[], options?: CallOptions): Promise<(Value<S, K, T> | undefined)[]>;
   /** Stores many values in atomic batches of up to 1,000. If the call rejects, earlier batches may have been stored. */
   putMany(entries: readonly PutEntry<S>[], options?: CopiesOptions): Promise<readonly BatchResult[]>;
-  /** Deletes the given keys, or all keys with a prefix. Returns how many existed. */
-  deleteMany(keys: readonly Key<S>[] | { readonly prefix: string }, options?: CopiesOptions): Promise<number>;
+  /** Deletes the given keys, or those that `list` finds with these options, of which none may be empty. Returns how many existed. */
+  deleteMany(keys: readonly Key<S>[] | RangeOptions, options?: DeleteManyOptions): Promise<number>;
   /**
    * Treats keys as paths and returns the folders directly below `prefix`. For the keys at that level, call `list` with the same prefix and
    * separator.

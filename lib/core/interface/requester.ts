@@ -1,5 +1,7 @@
 /** The client of a request, on any interface. net/listener/old-requests.ts makes one for each request that arrives over a connection. */
 export interface Requester {
+  /** The IP address, for the log. Undefined for this process. */
+  readonly address?: string;
   /** Ends the client's waits. Without it, a blocking command does not wait. */
   readonly signal: AbortSignal | undefined;
   /** Whether no reply can reach the client, so that a read may stop. A client that has closed its side may still be reading. */

@@ -28,6 +28,8 @@ export interface StallWatcher {
 
 interface Input {
   readonly socket: Socket;
+  /** A closed socket no longer tells it. */
+  readonly address: string;
   /** False for a connection of the program that embeds the node. */
   readonly isOwn: boolean;
   /** The input up to here has waited through a stall. */
@@ -70,7 +72,7 @@ export class OldRequests {
       this.watcher?.check();
       return input.reading?.then(decide) ?? decide();
     };
-    return { signal, isGone, admitWrite };
+    return { address: input.address, signal, isGone, admitWrite };
   }
 
   /** All requests have waited until now. */
@@ -93,7 +95,8 @@ export class OldRequests {
   }
 
   #add(socket: Socket, isOwn: boolean): Input {
-    const input: Input = { socket, isOwn, oldBytes: -1, reading: undefined, stallsAtClose: Infinity, isExpired: false, wasRefused: false };
+    const fresh = { oldBytes: -1, reading: undefined, stallsAtClose: Infinity, isExpired: false, wasRefused: false };
+    const input: Input = { socket, address: socket.remoteAddress ?? "an unknown client", isOwn, ...fresh };
     const onClose = (): void => {
       this.#open.delete(input);
       input.stallsAtClose = this.#stalls;

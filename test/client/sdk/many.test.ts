@@ -1,5 +1,6 @@
 /** Thousands of concurrent calls use few requests and connections, and return the same results as separate calls. */
 import test, { type ExecutionContext } from "ava";
+import type { RangeOptions } from "../../../lib/client/sdk/connect.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { compared, everyOf } from "../../support/explained.ts";
@@ -126,4 +127,48 @@ test("list supports ranges, reverse order, paging and folders", async (t) => {
   t.deepEqual(await list({ start: "a/1", end: "c" }), ["a/1", "a/b/1", "a/b/2"]);
   t.deepEqual([await list({ separator: "/" }), await store.folders()], [["a"], ["a/", "c/", "n/"]]);
   t.deepEqual([await list({ prefix: "a/", separator: "/" }), await store.folders({ prefix: "a/" })], [["a/1"], ["a/b/"]]);
+});
+
+test("deleteMany deletes exactly the keys that list finds with the same options", async (t) => {
+  const { node, store } = await start(t);
+  const keys = ["other:draft", "user:1", "user:1:draft", "user:2", "user:2:draft", "user:set"];
+  const listed = async (range?: RangeOptions): Promise<string[]> => {
+    const found: string[] = [];
+    for await (const { key } of store.list(range)) found.push(key);
+    return found.sort();
+  };
+  const filters = [{ match: "*:draft" }, { type: "set" }, { start: "user:2" }, { end: "user:2" }, { separator: ":" }] as const;
+  for (const range of [
+    ...[...filters, { limit: 2 }, { limit: 2, reverse: true }].map((one) => ({ prefix: "user:", ...one })),
+    filters[0],
+  ]) {
+    for (const key of keys) await node.command(key === "user:set" ? `SADD ${key} a` : `SET ${key} 1`);
+    const found = await listed(range);
+    t.true(found.length > 0 && found.length < 5, JSON.stringify(range));
+    t.is(await store.deleteMany(range), found.length);
+    t.deepEqual([...found, ...(await listed())].sort(), keys, JSON.stringify(range));
+  }
+  const left = await listed();
+  const unset = { prefix: undefined } as unknown as RangeOptions;
+  for (const range of [
+    {},
+    { limit: 5 },
+    unset,
+    { ...unset, match: "*" },
+    { prefix: "" },
+    { prefix: "", limit: 5 },
+    { prefix: "u", start: "" },
+  ])
+    await t.throwsAsync(store.deleteMany(range), { code: "invalid" }, JSON.stringify(range));
+  t.is(await store.deleteMany({ prefix: "user:", limit: 0 }), 0);
+  t.deepEqual(await listed(), left);
+});
+
+test("a filtered deletion also works on a node that refuses the parameter scope", async (t) => {
+  const node = await startTestNode(t);
+  // This route refuses the parameter as an older /v1/batch does.
+  const store = connect({ nodes: [node.url], fetch: (url, init) => fetch(url.replace("/v1/batch?scope", "/v1/read?scope"), init) });
+  await node.command("MSET a1 1 a2 2");
+  t.is(await store.deleteMany({ prefix: "a", match: "*1" }), 1);
+  t.deepEqual(await store.getMany(["a1", "a2"]), [undefined, 2]);
 });

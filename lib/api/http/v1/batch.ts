@@ -5,6 +5,8 @@
  * ordinary writes, and may show some before the others.
  */
 import * as v from "valibot";
+import { splitDatabase } from "../../../core/data/reserved-keys.ts";
+import { ConcordError } from "../../../core/errors.ts";
 import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import type { KeyOperation } from "../../../core/interface/operation.ts";
@@ -60,6 +62,12 @@ const batch = v.object({
   operations: v.pipe(v.array(operation), v.minLength(1), v.maxLength(OPERATIONS_MAX)),
 });
 
+const scope = v.pipe(
+  v.string(),
+  v.description("Says which keys the batch deletes, such as a pattern. The node then logs the deletion, with this text."),
+  v.transform((text) => text.slice(0, 300)),
+);
+
 const batchReceipt = v.object({
   copies: v.number(),
   results: v.array(
@@ -72,14 +80,14 @@ const batchReceipt = v.object({
   ),
 });
 
-export function createBatch({ keyspace, bodies }: OperationDeps): Operation {
+export function createBatch({ keyspace, commands, bodies }: OperationDeps): Operation {
   return createOperation({
     summary: "Several writes at once",
     description:
       "The batch is atomic on this node, for durability and for reads. Conditions are checked against the state " +
       `before the batch; if one fails, nothing is written. At most ${OPERATIONS_MAX} operations and 10 MiB. ` +
       "Agreed keys cannot share a batch with other keys. On a ring, a batch with conditions needs keys with the same {tag}, and any other batch is split among nodes.",
-    query: { db, w: v.optional(schemas.w, "1") },
+    query: { db, w: v.optional(schemas.w, "1"), scope: v.optional(scope) },
     headers: {},
     body: { "application/json": batch },
     responses: { 200: { description: "All operations were applied.", content: { "application/json": batchReceipt } } },
@@ -88,9 +96,18 @@ export function createBatch({ keyspace, bodies }: OperationDeps): Operation {
     async handle(c, { query }) {
       const operations = operationsIn(await bodies.text(c));
       const stored = query.db === 0 ? operations : operations.map((one) => ({ ...one, key: storedKey(query.db, one.key) }));
+      const report = (isChanged: (at: number) => boolean): void => {
+        if (query.scope === undefined) return;
+        const keys = operations.filter(({ kind }, at) => kind === "delete" && isChanged(at)).length;
+        const { database } = splitDatabase(stored[0]!.key);
+        const mayContinue = operations.length === OPERATIONS_MAX;
+        commands.onBulkDeletion?.({ client: c.env.client, kind: "batch", scope: query.scope, database, keys, mayContinue });
+      };
       const receipt = await submitWrite(keyspace, c, stored, { copies: query.w }).catch((error: unknown) => {
+        if (error instanceof ConcordError) report((at) => error.code === "too-few-copies" || at < error.stored);
         throw blameOperation(error, (at) => `operations[${at}]`);
       });
+      report((at) => receipt.changed[at] === true);
       const { tags, tokens } = receipt;
       const results = operations.map(({ kind, key }, i) => ({
         key,

@@ -28,7 +28,7 @@ const responseSchema = v.object({
   cursor: v.optional(v.pipe(v.string(), v.description("Repeat the request with this cursor to delete the rest. Absent when done."))),
 });
 
-export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operation {
+export function createRemoveMany({ keyspace, commands, stopping }: OperationDeps): Operation {
   return createOperation({
     summary: "Deletes all keys with a prefix",
     description:
@@ -68,6 +68,7 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
         omitsMembers: true,
         ...(after === undefined ? {} : { after }),
       });
+      const deletion = { client: c.env.client, kind: "prefix", scope: query.prefix, database: query.db } as const;
       try {
         do {
           const page = await nextPage();
@@ -90,11 +91,13 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
         );
         if (after !== undefined && (bulk.shortfall !== undefined || !isCaughtUp)) stopping.throwIfAborted();
       } catch (error) {
+        commands.onBulkDeletion?.({ ...deletion, keys: bulk.stored });
         const words = `${bulk.stored} keys are deleted, and others may remain`;
         // `unavailable` would tell an older client that nothing was deleted.
         if (error instanceof ConcordError && error.code === "unavailable") throw errorOfSplitWrite([error], bulk.stored, words);
         throw withStored(error, bulk.stored, words);
       }
+      commands.onBulkDeletion?.({ ...deletion, keys: deleted, mayContinue: after !== undefined });
       if (bulk.shortfall !== undefined) throw withStored(bulk.shortfall, bulk.stored, `all ${bulk.stored} keys are deleted`);
       if (!isCaughtUp)
         throw new ConcordError("too-few-copies", `${deleted} keys are deleted, but this node could not list the keys of ${w} nodes`);
