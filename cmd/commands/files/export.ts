@@ -47,7 +47,7 @@ export const exportCommand = createCommand({
   async run({ prefix, database, out = "-", format = "lines", json, ...connection }, { stdout, stderr }) {
     const stored = databasePrefix(databaseIn(database) ?? 0);
     const isWhole = database === undefined && prefix === "";
-    const writer = createWriter(json ? "json" : format, prefix);
+    const writer = createWriter(json ? "json" : format, prefix, databaseIn(database));
     const progress = createProgress("export", stderr);
     const target = (await namesStream(out, stdout)) ? toOutput(printableOutput(stdout)) : await toFile(out);
     let keys = 0;
@@ -100,12 +100,12 @@ interface Writer {
   warnings(): string[];
 }
 
-function createWriter(name: string, prefix: string): Writer {
+function createWriter(name: string, prefix: string, database: number | undefined): Writer {
   if (name === "lines" || name === "jsonl") {
     const native = new NativeWriter();
     return {
       keepsDatabases: true,
-      begin: native.begin(prefix),
+      begin: native.begin(prefix, database),
       add({ bytes, count }) {
         native.add(bytes, count);
         return bytes;

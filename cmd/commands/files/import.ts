@@ -7,8 +7,9 @@ import { BINARY_KEYS } from "../../../lib/core/data/binary-keys.ts";
 import { binaryPrefix, databasePrefix, splitDatabase } from "../../../lib/core/data/reserved-keys.ts";
 import { environmentName } from "../../cli/environment.ts";
 import { databaseIn, SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
-import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
+import { createCommand, type Sources, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
+import { doubtsAbout, warnOfScope } from "../../cli/scope-warnings.ts";
 import { openFileInput, type Input } from "./input.ts";
 import { createLoader, type Tally } from "./load.ts";
 import { createProgress, type Progress } from "./progress.ts";
@@ -72,8 +73,8 @@ export const importCommand = createCommand({
   run,
 });
 
-async function run(flags: Flags, terminal: Terminal): Promise<number> {
-  const { prefix, under } = flags;
+async function run(flags: Flags, terminal: Terminal, sources: Sources): Promise<number> {
+  const { prefix, under, database, replace } = flags;
   if (!prefix.startsWith(under) && !under.startsWith(prefix))
     throw usageFailure(`no key can start with both --under=${under} and --prefix=${prefix}`);
   databaseIn(flags.database);
@@ -82,6 +83,14 @@ async function run(flags: Flags, terminal: Terminal): Promise<number> {
   try {
     const opened = (input = await openInput(flags, terminal, progress));
     progress.log(`recognised: ${opened.description}`);
+    // Without --replace, an empty prefix touches only the keys that the file names.
+    const doubts = doubtsAbout(replace ? { prefix, under, database } : { database }, sources, terminal);
+    const { exportedFrom: from } = opened;
+    if (from !== undefined && database === undefined)
+      doubts.push(
+        `this export of database ${from} ${replace ? "replaces" : "goes into"} database 0; to put it back, add --database=${from}`,
+      );
+    await warnOfScope("import", doubts, !flags["dry-run"] && !flags["only-new"], terminal);
     const result = await withFailoverClient(flags, (client) => load(opened, client, flags, progress));
     progress.clear();
     print(result, opened, flags, terminal, progress);

@@ -1,12 +1,12 @@
 /** The input of an import. A file is parsed to its end before it is handed out, so a damaged file changes nothing in the store. */
 import { aged } from "../../../lib/client/formats/ageing.ts";
-import { detectFile, type FileOptions } from "../../../lib/client/formats/formats.ts";
+import { detectFile, type DetectedFile, type FileOptions } from "../../../lib/client/formats/formats.ts";
 import { FormatError, type Parsed, type Report } from "../../../lib/client/formats/records.ts";
 import type { Terminal } from "../../cli/command.ts";
 import { EXIT, Failure } from "../../cli/exit.ts";
 import { openSource } from "./source.ts";
 
-export interface Input {
+export interface Input extends Pick<DetectedFile, "exportedFrom"> {
   /** The database that the input stands for even if it has no keys; 0 by default. */
   readonly database?: number | undefined;
   readonly format: string;

@@ -8,6 +8,7 @@ import { textOfBytes } from "../../../lib/core/collections/member-json.ts";
 import { KEY_FLAGS, withClient } from "../../cli/client.ts";
 import { createCommand, type Terminal } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
+import { doubtsAbout, warnOfScope } from "../../cli/scope-warnings.ts";
 import { isFile, printable, writeAll, type Output } from "../../cli/terminal.ts";
 import {
   jsonSyntaxError,
@@ -195,7 +196,11 @@ export const del = createCommand({
     ["concord del scores --member=bob", "remove one member of a collection"],
     ["concord del --prefix=session/", "delete all sessions and print how many there were"],
   ],
-  async run({ key, prefix, member, "if-match": ifMatch, "dry-run": dryRun, json, ...connection }, { stdout }) {
+  async run({ key, prefix, member, "if-match": ifMatch, "dry-run": dryRun, json, ...connection }, terminal, sources) {
+    const { stdout } = terminal;
+    // An empty member is a name like any other. The last two narrow concord ls.
+    const scope = prefix === undefined ? { member: undefined } : { match: undefined, limit: undefined };
+    await warnOfScope("del", doubtsAbout(scope, sources, terminal), !dryRun, terminal);
     if (dryRun && prefix === undefined) throw usageFailure("--dry-run needs --prefix; to see one key, use concord get");
     if (prefix !== undefined) {
       if (key !== undefined) throw usageFailure("give either a KEY or --prefix, not both");

@@ -45,6 +45,7 @@ interface Match {
   readonly detail?: string;
   /** The file covers only keys that start with it. */
   readonly prefix?: string;
+  readonly exportedFrom?: number;
 }
 
 export interface Format {
@@ -65,8 +66,8 @@ export const FORMATS: readonly Format[] = [
     samples: ["concord export"],
     keyMember: /^key$/i,
     match({ sample }) {
-      const prefix = readHeader(firstLine(sample));
-      return prefix === undefined ? undefined : { prefix, read: readNative };
+      const header = readHeader(firstLine(sample));
+      return header && { ...header, read: readNative };
     },
   },
   {
@@ -210,6 +211,8 @@ export interface DetectedFile {
   readonly description: string;
   /** The file covers only keys that start with it. */
   readonly prefix: string;
+  /** The database of an export that covers only one, other than 0. */
+  readonly exportedFrom?: number | undefined;
   /** Reads the file from its start. Throws FormatError. */
   read(report: Report): AsyncIterable<readonly Parsed[]>;
 }
@@ -226,7 +229,8 @@ export async function detectFile(bytes: Bytes, options: FileOptions): Promise<De
     const match = await format.match(probe, options);
     if (match === undefined) continue;
     const description = [format.title, match.detail, encoding === "utf-8" ? undefined : `in ${encoding}`].filter(Boolean).join(", ");
-    return { format: format.name, description, prefix: match.prefix ?? "", read: (report) => match.read(probe.text(), report) };
+    const { prefix = "", exportedFrom } = match;
+    return { format: format.name, description, prefix, exportedFrom, read: (report) => match.read(probe.text(), report) };
   }
   throw unrecognised(probe, formats, options);
 }

@@ -26,9 +26,9 @@ export class NativeWriter {
     return this.#keys;
   }
 
-  /** `prefix`: the export covers only keys that start with it. */
-  begin(prefix: string): string {
-    const line = `${HEADER},"version":${VERSION},"prefix":${JSON.stringify(prefix)}}\n`;
+  /** `prefix`: the export covers only keys that start with it. `database`: where the keys were, although their names do not say so. */
+  begin(prefix: string, database = 0): string {
+    const line = `${HEADER},"version":${VERSION},"prefix":${JSON.stringify(prefix)}${database === 0 ? "" : `,"database":${database}`}}\n`;
     this.#hash.update(line);
     return line;
   }
@@ -49,11 +49,11 @@ export class NativeWriter {
   }
 }
 
-/** The prefix that an export covers; undefined if the line is not an export's header. Throws FormatError. */
-export function readHeader(line: string): string | undefined {
+/** What an export covers; undefined if the line is not an export's header. Throws FormatError. */
+export function readHeader(line: string): { readonly prefix: string; readonly exportedFrom?: number } | undefined {
   if (!line.startsWith(HEADER)) return undefined;
-  const { version, prefix } = parseObject(line);
-  if (version === VERSION && typeof prefix === "string") return prefix;
+  const { version, prefix, database } = parseObject(line);
+  if (version === VERSION && typeof prefix === "string") return { prefix, ...(typeof database === "number" && { exportedFrom: database }) };
   if (version === undefined) throw new FormatError("the first line of the export is damaged");
   throw new FormatError(`the export has format version ${JSON.stringify(version)}; import it with a newer Concord`);
 }
