@@ -7,67 +7,114 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { KeyPattern } from "../../lib/api/commands/key-patterns.ts";
 import type { Client } from "../../lib/client/sdk/client.ts";
+import type { Counted } from "../../lib/client/sdk/types.ts";
+import { aged } from "../../lib/client/formats/ageing.ts";
 import { decode } from "../../lib/client/formats/encoding.ts";
 import { linesOf } from "../../lib/client/formats/lines.ts";
 import { parseLine } from "../../lib/client/formats/pairs.ts";
 import { EXPORTED_CHARS_MAX } from "../../lib/client/formats/records.ts";
-import { OTHER_DATABASES } from "../../lib/core/data/reserved-keys.ts";
+import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../lib/core/data/reserved-keys.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { parsePolicyRule } from "../../lib/core/policy/names.ts";
-import { createNode } from "../../lib/server/embedded.ts";
+import { createNodeAt, type EmbeddedNode } from "../../lib/server/embedded.ts";
+import type { BackupReport } from "../../lib/storage/backup/contents.ts";
 import { restoreBackup, type RestoreOptions } from "../../lib/storage/backup/restore.ts";
 import { filesFailure } from "../cli/exit.ts";
 import type { Progress } from "./files/progress.ts";
 import { WAITING } from "./files/load-parts.ts";
 import { createLoader, type Tally } from "./files/load.ts";
 
+export type KeyOutcome = "new" | "changed" | "kept" | "expired";
+
 export interface RestoreInto extends Pick<RestoreOptions, "file" | "input" | "stopping"> {
   readonly prefix: string;
+  readonly match?: KeyPattern | undefined;
+  /** By default 0 with a prefix or a pattern, and otherwise all. */
+  readonly database?: number | undefined;
   /** Also restore keys that have a different value now. */
   readonly overwrites: boolean;
+  /** Also restore what has expired since the backup, with the time that it had left. */
+  readonly revives?: boolean;
   /** Only counts what would be written. */
   readonly dryRun?: boolean;
+  readonly onKeys?: (outcome: KeyOutcome, keys: readonly string[]) => Promise<void>;
   readonly onProgress?: Progress["show"];
   /** Called with the reason when the restore has to wait for the node. */
   readonly onWait: (why: string) => void;
 }
 
-export async function restoreInto(
-  client: Client,
-  { file, input, prefix, overwrites, dryRun = false, stopping, onWait, onProgress }: RestoreInto,
-): Promise<Tally> {
+export interface RestoredKeys extends Tally {
+  readonly expired: number;
+  /** Set if no key matched: the backup's number of keys, by database. */
+  readonly held?: Readonly<Record<string, number>>;
+}
+
+export async function restoreInto(client: Client, options: RestoreInto): Promise<RestoredKeys & { readonly backup: BackupReport }> {
+  const { file, input, stopping, onProgress } = options;
   const { merge = [] } = await client.store.status();
+  const aheadMs = ((await client.status()).clock?.nowMs ?? Date.now()) - Date.now();
   const rules = merge.map((rule) => parsePolicyRule(`${rule.prefix}=${rule.policy}`)).filter((rule) => typeof rule !== "string");
   const home = await mkdtemp(join(tmpdir(), "concord-restore-"));
   try {
     const folder = join(home, "data");
-    const { keys } = await restoreBackup({ file, input, folder, stopping, onProgress }).catch((error: unknown) => {
+    const backup = await restoreBackup({ file, input, folder, stopping, onProgress }).catch((error: unknown) => {
       if (!(error instanceof ConcordError)) throw error;
       throw filesFailure(new ConcordError(error.code, error.message.replace(/name another folder$/, "$& with the variable TMPDIR")));
     });
-    const node = await createNode({ folder, merge: rules, log: { silent: true } });
+    // At the backup's time, the node still shows the keys that have expired since.
+    const begunMs = Date.parse(backup.begun);
+    const node = await createNodeAt(begunMs, { folder, merge: rules, log: { silent: true } });
     try {
       await node.ready;
-      const loader = createLoader({ client, hasFailover: false, dryRun, onlyNew: !overwrites, keys: undefined, onWait });
-      let number = 0;
-      // The empty prefix covers only database 0.
-      for (const start of prefix === "" ? ["", OTHER_DATABASES] : [prefix]) {
-        const response = await node.fetch(new Request(`http://localhost/v1/export?prefix=${encodeURIComponent(start)}`));
-        if (response.status !== 200) throw new Error(`the restored node failed to export: ${await response.text()}`);
-        for await (const { lines } of linesOf(decode(response.body!, "utf-8"), EXPORTED_CHARS_MAX)) {
-          stopping.throwIfAborted();
-          // Skip values that were already lost to disk damage when the backup was made.
-          const intact = lines.filter((line) => !WAITING.test(line));
-          await loader.add(intact.map((line) => parseLine(line, ++number)));
-          onProgress?.("importing", number, keys);
-        }
-      }
-      return await loader.end();
+      return { ...(await copyKeys({ node, keys: backup.keys, ageMs: () => Date.now() + aheadMs - begunMs }, client, options)), backup };
     } finally {
       await node.stop();
     }
   } finally {
     await rm(home, { recursive: true, force: true });
   }
+}
+
+interface OpenBackup {
+  readonly node: EmbeddedNode;
+  readonly keys: number;
+  readonly ageMs: () => number;
+}
+
+async function copyKeys({ node, keys, ageMs }: OpenBackup, client: Client, options: RestoreInto): Promise<RestoredKeys> {
+  const { prefix, match, database, overwrites, revives, dryRun = false, stopping, onKeys, onWait, onProgress } = options;
+  const loader = createLoader({ client, hasFailover: false, dryRun, onlyNew: !overwrites, keys: undefined, list: true, onKeys, onWait });
+  const get = async (path: string): Promise<Response> => {
+    const response = await node.fetch(new Request(`http://localhost/v1/${path}`));
+    if (response.status !== 200) throw new Error(`the restored node failed to export: ${await response.text()}`);
+    return response;
+  };
+  const starts = (prefix === "" && match ? match.prefixes : [prefix]).map((start) => databasePrefix(database ?? 0) + start);
+  // The empty prefix covers only database 0.
+  if (prefix === "" && match === undefined && database === undefined) starts.push(OTHER_DATABASES);
+  let number = 0;
+  let matched = 0;
+  let expired = 0;
+  for (const start of starts) {
+    const { body } = await get(`export?prefix=${encodeURIComponent(start)}`);
+    for await (const { lines } of linesOf(decode(body!, "utf-8"), EXPORTED_CHARS_MAX)) {
+      stopping.throwIfAborted();
+      // Skip values that were already lost to disk damage when the backup was made.
+      const intact = lines.filter((line) => !WAITING.test(line)).map((line) => parseLine(line, ++number));
+      const chosen = intact.filter(({ key = "" }) => match?.matches(splitDatabase(key).key) !== false);
+      const left = chosen.map((record) => aged(record, ageMs(), revives));
+      const gone = chosen.filter((_, at) => left[at] === undefined).map(({ key }) => key!);
+      matched += chosen.length;
+      expired += gone.length;
+      await onKeys?.("expired", gone);
+      await loader.add(left.filter((record) => record !== undefined));
+      onProgress?.("importing", number, keys);
+    }
+  }
+  const tally = { ...(await loader.end()), expired };
+  if (matched > 0) return tally;
+  const { databases } = (await (await get("count?db=all")).json()) as Counted;
+  return { ...tally, held: databases };
 }

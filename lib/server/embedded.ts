@@ -36,7 +36,12 @@ export interface EmbeddedNode extends Omit<RunningNode, "port" | "sentinelPort" 
 const NO_ADDRESS = "http://localhost";
 
 /** Rejects with ConcordError: `invalid` for a bad option, or any error from opening the storage. */
-export async function createNode(given: EmbedOptions = {}): Promise<EmbeddedNode> {
+export function createNode(given: EmbedOptions = {}): Promise<EmbeddedNode> {
+  return createNodeAt(undefined, given);
+}
+
+/** `frozenMs`: see StartContext. */
+export async function createNodeAt(frozenMs: number | undefined, given: EmbedOptions): Promise<EmbeddedNode> {
   const options = { ...given, peers: given.peers ?? [] };
   warnOfUnknownOptions("createNode", given, NODE_OPTIONS);
   checkNodeOptions(options);
@@ -51,6 +56,6 @@ export async function createNode(given: EmbedOptions = {}): Promise<EmbeddedNode
   const { pathname, hostname } = new URL(address);
   const mounted = createMounted({ path: pathname.replace(/\/$/, ""), ownMachineOnly, names: new Set([hostname]) });
   const server = { ...mounted, port: 0, url: address, renew: () => undefined };
-  const { port: _port, url: _url, ...node } = await startOn({ server, access, peers, address }, options);
+  const { port: _port, url: _url, ...node } = await startOn({ server, access, peers, address, frozenMs }, options);
   return { ...node, app: mounted.app, listener: mounted.listener, fetch: (request) => mounted.fetch(request) };
 }

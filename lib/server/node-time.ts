@@ -43,14 +43,16 @@ export interface NodeTimeDeps {
   /** The node holds no values. */
   readonly isEmpty: boolean;
   readonly log: Log;
+  /** Replaces the cluster time. */
+  readonly frozenMs?: number | undefined;
 }
 
-export function openNodeTime({ machine, folder, stampMs, isEmpty, log }: NodeTimeDeps): NodeTime {
+export function openNodeTime({ machine, folder, stampMs, isEmpty, log, frozenMs }: NodeTimeDeps): NodeTime {
   const path = folder === undefined ? undefined : join(folder, TIME_FILE);
   const saved = path === undefined ? undefined : readSavedTime(path);
   const options = { now: machine.now(), boot: readBoot, saved, stampMs, isEmpty };
   const time = new ClusterTime(options);
-  const clock: Clock = { now: () => time.read(machine.now()) };
+  const clock: Clock = { now: () => (frozenMs === undefined ? time.read(machine.now()) : { ...machine.now(), wallMs: frozenMs }) };
   const logClockOffset = createClockLines(log);
   return {
     time,

@@ -65,10 +65,15 @@ export interface StartContext {
   readonly access: NodeAccess;
   readonly peers: readonly string[];
   readonly address: string;
+  /** The cluster time stands still here, so that nothing expires. Only for reading a backup. */
+  readonly frozenMs?: number | undefined;
 }
 
 /** Completes the startup on a server that is already listening. Closes the server on failure. */
-export async function startOn({ server, access, peers, address: given }: StartContext, options: NodeOptions): Promise<RunningNode> {
+export async function startOn(
+  { server, access, peers, address: given, frozenMs }: StartContext,
+  options: NodeOptions,
+): Promise<RunningNode> {
   let storage: CopiedStorage | undefined;
   let broker: BrokerAccess | undefined;
   const parts = new NodeParts();
@@ -99,7 +104,7 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     if (server.sentinelPort !== undefined) checkSentinelPort(primary !== false, data.ring !== undefined);
     const settled = { ...options, primary };
     const modes = await loadModes(data, settled);
-    const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, ...data, log });
+    const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, frozenMs, ...data, log });
     const backend = await openBackend?.({ address, log, keys: access.outgoing.keys });
     return await assemble({ ...resources, agreedPlan, backend, id, storage, disk, data, policies, time, voters, dropped, modes }, settled);
   } catch (error) {

@@ -12,7 +12,7 @@ import { PieceWriter } from "../../lib/storage/backup/backup-format.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { serveDuring } from "../support/ports.ts";
 import { temporaryFolder } from "../support/teardown.ts";
-import { runCommand } from "./terminal.ts";
+import { runCommand, runWithStreams } from "./terminal.ts";
 
 /** Starts a server that responds with `respond`. Returns its --node flag. */
 async function startFakeNode(t: ExecutionContext, respond: (outgoing: ServerResponse) => void): Promise<string> {
@@ -48,8 +48,8 @@ test("a backup can be restored into a new folder with a new identity, and into a
     { key: "b", value: value("3") },
     { key: "n/c", value: undefined },
   ]);
-  const again = await runCommand(restore, [file, at]);
-  t.like(again, { exitCode: 0, failure: "", stdout: "2 keys restored, 0 unchanged, 1 skipped (changed since the backup)\n" });
+  const again = await runWithStreams(restore, [file, at]);
+  t.like(again, { exitCode: 0, failure: "", bytes: Buffer.from("2 keys restored, 0 unchanged, 1 skipped (changed since the backup)\n") });
   const shown = (key: string) => Buffer.from(node.kv.get(key)?.value ?? "none").toString();
   t.deepEqual(["a", "b", "n/c"].map(shown), ["1", "3", "3"]);
   t.is(

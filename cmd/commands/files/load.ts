@@ -9,6 +9,8 @@ import { createRequests, type ImportMode, type RequestOptions } from "./requests
 export interface LoadOptions extends RequestOptions, ImportMode {
   /** Collects the keys, so that records with the same key are applied in order. Undefined if keys are known to be unique. */
   readonly keys: KeySet | undefined;
+  /** With `list`: gets the keys that differ from the node's. */
+  readonly onKeys?: ((outcome: "new" | "changed" | "kept", keys: readonly string[]) => Promise<void>) | undefined;
 }
 
 export interface Tally {
@@ -78,6 +80,8 @@ export function createLoader(options: LoadOptions): Loader {
     for (const name of ["new", "changed", "equal", "kept"] as const) tally[name] += response[name];
     for (const { line, key, why } of response.refused) refuse({ line: sent[line]?.line ?? 0, key: key ?? sent[line]?.key, why });
     for (const name of response.ignored ?? []) tally.ignored.add(name);
+    const keyAt = (line: number): string => sent[line]!.key;
+    for (const name of ["new", "changed", "kept"] as const) await options.onKeys?.(name, response.lines?.[name].map(keyAt) ?? []);
   };
 
   const flush = async (): Promise<void> => {
@@ -118,8 +122,9 @@ export function createLoader(options: LoadOptions): Loader {
     // A key that is stored as one value, such as an agreed key, may still accept the whole record.
     if (refusal !== undefined) return sendWhole(record, refusal);
     const outcome = await loadParts(requests, record.key, parts, options);
-    if (typeof outcome === "string") tally[outcome]++;
-    else refuse({ line: record.line, key: record.key, why: outcome.why });
+    if (typeof outcome !== "string") return refuse({ line: record.line, key: record.key, why: outcome.why });
+    tally[outcome]++;
+    if (outcome !== "equal") await options.onKeys?.(outcome, [record.key]);
   };
 
   return {

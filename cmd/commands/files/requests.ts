@@ -22,6 +22,7 @@ export interface ImportMode {
   readonly dryRun: boolean;
   readonly onlyNew: boolean;
   readonly onlyLost?: boolean;
+  readonly list?: boolean;
 }
 
 export interface ImportResponse {
@@ -31,6 +32,8 @@ export interface ImportResponse {
   readonly kept: number;
   readonly refused: readonly { readonly line: number; readonly key?: string; readonly why: string }[];
   readonly ignored?: readonly string[];
+  /** With `list`, unless the node is too old. */
+  readonly lines?: Readonly<Record<"new" | "changed" | "kept", readonly number[]>>;
 }
 
 export interface ImportRequests {
@@ -57,6 +60,7 @@ const TRANSIENT: ReadonlySet<ClientErrorCode> = new Set([
 /** `importedKeys` supplies the count for the message when a node stays away. */
 export function createRequests({ client, hasFailover, onWait }: RequestOptions, importedKeys: () => number): ImportRequests {
   let hasAnswered = false;
+  let canList = true;
 
   async function withRetries<T>(request: () => Promise<T>, writesCounters: boolean): Promise<T> {
     let failingSinceMs: number | undefined;
@@ -79,9 +83,15 @@ export function createRequests({ client, hasFailover, onWait }: RequestOptions, 
     }
   }
 
-  async function post(body: string, { dryRun, onlyNew, onlyLost }: ImportMode): Promise<ImportResponse> {
+  async function post(body: string, { dryRun, onlyNew, onlyLost, list }: ImportMode): Promise<ImportResponse> {
     const path = `/v1/import?dryRun=${dryRun}&onlyNew=${onlyNew}${onlyLost === true ? "&onlyLost=true" : ""}`;
-    const { status, text } = await client.request("POST", path, body, { "content-type": "application/x-ndjson" });
+    const send = (more: string) => client.request("POST", path + more, body, { "content-type": "application/x-ndjson" });
+    const { status, text } = await send(list === true && canList ? "&list=true" : "").catch((error: Error) => {
+      // An older node refuses the parameter.
+      if (!(error.cause instanceof ClientError && error.cause.field === "list")) throw error;
+      canList = false;
+      return send("");
+    });
     if (status !== 200) throw new Failure(EXIT.refused, `${client.node} does not support imports; upgrade it`);
     return JSON.parse(text) as ImportResponse;
   }

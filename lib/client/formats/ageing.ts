@@ -13,15 +13,16 @@ export const MAY_EXPIRE = /"(?:ttl|fieldTtls)":/;
 /** The nesting that a value may have, and the line around it. */
 const DEPTH_MAX = 67;
 
-/** Undefined for a key that has expired. */
-export function aged(parsed: Parsed, ageMs: number): Parsed | undefined {
+/** Undefined for a key that has expired. With `revives`, a value or a field that has expired keeps its TTL instead. */
+export function aged(parsed: Parsed, ageMs: number, revives = false): Parsed | undefined {
   if (ageMs <= 0 || !isRecord(parsed) || !MAY_EXPIRE.test(parsed.fields)) return parsed;
   const checked = validateJson(`{${parsed.fields}`, { depthMax: DEPTH_MAX });
   if (!checked.ok) return parsed;
   const shown = membersOf(checked.text)!;
   const siblings = (elementsOf(shown.get("siblings") ?? "") ?? []).flatMap((json) => membersOf(json) ?? []);
   shown.delete("siblings");
-  const [first, ...others] = [shown, ...siblings].filter((value) => shorten(value, "ttl", ageMs) && shortenFields(value, ageMs));
+  const stays = (members: Members, name: string): boolean => shorten(members, name, ageMs) || revives;
+  const [first, ...others] = [shown, ...siblings].filter((value) => stays(value, "ttl") && shortenFields(value, stays));
   if (first === undefined) return undefined;
   if (others.length > 0) first.set("siblings", `[${others.map((other) => jsonObject([...other])).join(",")}]`);
   return { ...parsed, fields: jsonObject([...first]).slice(1) };
@@ -35,11 +36,11 @@ function shorten(members: Members, name: string, ageMs: number): boolean {
 }
 
 /** Returns false if the last field has expired. */
-function shortenFields(members: Members, ageMs: number): boolean {
+function shortenFields(members: Members, stays: (ttls: Members, name: string) => boolean): boolean {
   const ttls = membersOf(members.get("fieldTtls") ?? "");
   const fields = ttls && membersOf(members.get("value") ?? "");
   if (ttls === undefined || fields === undefined) return true;
-  for (const name of [...ttls.keys()].filter((one) => !shorten(ttls, one, ageMs))) {
+  for (const name of [...ttls.keys()].filter((one) => !stays(ttls, one))) {
     ttls.delete(name);
     fields.delete(name);
   }

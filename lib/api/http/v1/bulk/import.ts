@@ -57,6 +57,7 @@ const responseSchema = v.object({
     v.array(v.object({ line: v.pipe(v.number(), v.description("Counted from 0.")), key: v.optional(v.string()), why: v.string() })),
     v.description("Rejected lines."),
   ),
+  lines: v.optional(v.pipe(v.record(v.string(), v.array(v.number())), v.description("With list: the new, changed and kept lines."))),
   ignored: v.optional(v.pipe(v.array(v.string()), v.description("Names of members that had no effect."))),
 });
 
@@ -66,6 +67,14 @@ interface Tally {
   equal: number;
   kept: number;
   readonly refused: { line: number; key?: string | undefined; why: string }[];
+  readonly lines: Record<Outcome, number[]> | undefined;
+}
+
+type Outcome = "new" | "changed" | "kept";
+
+function count(tally: Tally, outcome: Outcome, line: number): void {
+  tally[outcome]++;
+  tally.lines?.[outcome].push(line);
 }
 
 interface ImportState {
@@ -104,6 +113,7 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
     query: {
       dryRun: v.optional(schemas.flag("Reports what would change, without writing."), "false"),
       onlyNew: v.optional(schemas.flag("Leaves existing keys unchanged. Of a damaged key, writes only what the disk has lost."), "false"),
+      list: v.optional(schemas.flag("Also returns the numbers of the lines, by outcome."), "false"),
       onlyLost: v.optional(schemas.flag("With onlyNew: writes nothing else, also in a line that continues a collection."), "false"),
     },
     headers: {},
@@ -113,7 +123,8 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
     example: `curl localhost:8001/v1/import -d '{"key":"session/9","value":"abc","ttl":60}'`,
     async handle(c, { query }) {
       const lines = linesIn(withoutBom(await bodies.bytes(c, BODY_BYTES_MAX)));
-      const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [] };
+      const listed = query.list ? { new: [], changed: [], kept: [] } : undefined;
+      const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [], lines: listed };
       const ignored = new Set<string>();
       const onIgnored = (name: string): void => {
         if (ignored.size < IGNORED_MAX) ignored.add(name.slice(0, 60));
@@ -184,10 +195,10 @@ async function writeBatch(state: ImportState, batch: LineBatch): Promise<void> {
   try {
     const writes = await planBatch(state, batch);
     const errors = await writeLines(state, writes);
-    for (const write of writes) if (!errors.has(write)) tally[write.found]++;
+    for (const write of writes) if (!errors.has(write)) count(tally, write.found, write.line);
     for (const [{ line, wanted }, error] of errors) {
       if (error.code !== "condition-failed") tally.refused.push({ line, key: wanted.key, why: lineErrorMessage(error) });
-      else if (onlyNew && !isContinuation(wanted)) tally.kept++;
+      else if (onlyNew && !isContinuation(wanted)) count(tally, "kept", line);
       else tally.refused.push({ line, key: wanted.key, why: LACKS_EARLIER_LINES });
     }
   } catch (error) {
@@ -203,25 +214,25 @@ async function planBatch(state: ImportState, { keys, lines }: LineBatch): Promis
   const names = keys.map(({ key }) => key);
   const reader = await readKeys(keyspace, names);
   const writes: LineWrite[] = [];
-  const refills: (() => Promise<void>)[] = [];
+  const refills: Parameters<typeof refill>[] = [];
   for (const [at, wanted] of keys.entries()) {
     const line = lines[at]!;
     const policy = policies.of(keyToBytes(wanted.key));
     const { found, operations, refusal } = planKey(reader, wanted, policy, condition);
     if (found === "equal") tally.equal++;
-    else if (found === "changed" && onlyNew && isDamaged(reader, wanted.key)) refills.push(() => refill(state, line, wanted, policy));
-    else if (state.onlyLost || (found === "changed" && onlyNew && !isContinuation(wanted))) tally.kept++;
+    else if (found === "changed" && onlyNew && isDamaged(reader, wanted.key)) refills.push([state, line, wanted, policy]);
+    else if (state.onlyLost || (found === "changed" && onlyNew && !isContinuation(wanted))) count(tally, "kept", line);
     else {
       // A single write checks itself. Of several, none may be refused after the first is stored.
       const problem = dryRun || operations.length > 1 ? problemWith(wanted, operations, policy, valueBytesMax) : undefined;
       const why = problem ?? (dryRun ? undefined : refusal);
       if (why !== undefined) tally.refused.push({ line, key: wanted.key, why });
-      else if (dryRun) tally[found]++;
+      else if (dryRun) count(tally, found, line);
       else writes.push({ line, wanted, found, operations });
     }
   }
-  if (dryRun) tally.changed += refills.length;
-  else await Promise.all(refills.map((run) => run()));
+  if (dryRun) for (const [, line] of refills) count(tally, "changed", line);
+  else await Promise.all(refills.map((args) => refill(...args)));
   return writes;
 }
 
@@ -239,7 +250,7 @@ async function refill(state: ImportState, line: number, wanted: WantedKey, polic
     }
   }
   if (isDamaged(await readKeys(keyspace, [key]), key)) tally.refused.push({ line, key, why: STILL_DAMAGED });
-  else tally[outcome]++;
+  else count(tally, outcome, line);
 }
 
 function isContinuation({ values }: WantedKey): boolean {
