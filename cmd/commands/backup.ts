@@ -1,4 +1,4 @@
-/** `concord backup`: downloads a backup from a running node. The file appears only once it is complete and verified. */
+/** `concord backup`: backs up a running node, or the folder of a stopped one. The file appears only once it is complete and verified. */
 import { stat } from "node:fs/promises";
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
@@ -13,20 +13,26 @@ import { bytesText, counted } from "./status.ts";
 
 export const backup = createCommand({
   name: "backup",
-  summary: "backs up a running node to a file",
+  summary: "backs up a node to a file",
   details: [
     "The backup is a consistent snapshot of everything that the node had acknowledged when the command started. Clients can keep " +
       "writing. The file is written on this machine, has a checksum for each chunk, and gets its name only when it is complete.",
     "One backup holds the whole cluster. In a partitioned cluster, the node fetches each partition from a holder, each as a snapshot " +
       "of its own, and the backup fails if one is unavailable. The file is not encrypted.",
     "A node that may not have all the data yet refuses. Exit code 1: the backup was written, but lacks keys that the node's disk has lost.",
+    "With --data, it reads the folder of a stopped or killed node, changes nothing there, and contacts no node. It needs room for a " +
+      "copy of the folder in TMPDIR. The folder of a ring's node is refused, and the keys in etcd are left out.",
     "concord restore FILE --dry-run checks a backup. For scheduled backups, use concord serve … --every=1d --keep=7.",
   ],
   args: {
     file: { type: "positional", required: true, description: "The file to create, which must not exist, or - for standard output." },
+    data: { type: "string", valueHint: "DIR", description: "Reads this folder of a stopped node, instead of asking --node." },
     json: { type: "boolean", description: "Prints the result as JSON." },
     ...CLIENT_FLAGS,
   },
+  conflicts: [["data", "node"]],
+  // CONCORD_DATA names the folder of a node that runs.
+  typed: ["data"],
   examples: [
     ["concord backup monday.backup", "back up the node on port 8001"],
     [
@@ -34,12 +40,14 @@ export const backup = createCommand({
       "back up a node that uses TLS and access tokens (needs the role rw)",
     ],
     ["concord backup - | ssh vault 'cat > monday.backup'", "send it to another machine"],
+    ["concord backup last.backup --data=data/node3", "save the keys of a node that was off during a deletion"],
     ["concord restore monday.backup --data=data/node1", "restore the backup"],
   ],
-  async run({ file, json, ...connection }, { stdout, stderr }) {
+  async run({ file, data, json, ...connection }, { stdout, stderr }) {
     // Imported lazily, so that --help does not load the storage engine.
     const { piecesIn } = await import("../../lib/storage/backup/backup-format.ts");
     const { Contents } = await import("../../lib/storage/backup/contents.ts");
+    if (data === "") throw usageFailure("--data must be the name of a folder");
     const isStdout = await namesStream(file, stdout);
     if (isStdout && stdout.isTTY === true)
       throw usageFailure("standard output is a terminal: name a file, or pipe the backup into a command");
@@ -48,22 +56,30 @@ export const backup = createCommand({
     const contents = new Contents();
     const progress = createProgress("backup", stderr, "records");
     let records = 0;
-    const bytes = await untilInterrupted(outcome, (signal) =>
-      withClient(connection, async (client) => {
+    const copy = (source: AsyncIterable<Uint8Array>, total?: number): Promise<number> => {
+      const pieces = async function* (): AsyncGenerator<Uint8Array> {
+        for await (const piece of piecesIn(source)) {
+          contents.add(piece);
+          records += piece.rows.length;
+          progress.show("copying", records, total);
+          yield piece.bytes;
+        }
+      };
+      return (isStdout ? copyTo(toOutput(stdout), pieces()) : save(file, pieces())).catch((error: unknown) => {
+        throw data === undefined ? failureOf(error, outcome) : filesFailure(error);
+      });
+    };
+    const bytes = await untilInterrupted(outcome, async (signal) => {
+      if (data !== undefined) {
+        const source = (await import("../../lib/server/maintenance/folder-backup.ts")).backupOfFolder(data, signal);
+        // Removes the temporary copy, also after a failed write.
+        return copy(source).finally(() => source.return());
+      }
+      return withClient(connection, async (client) => {
         const total = stderr.isTTY === true ? await client.status().then(recordsOfCluster, () => undefined) : undefined;
-        const pieces = async function* (): AsyncGenerator<Uint8Array> {
-          for await (const piece of piecesIn(client.backup({ signal }))) {
-            contents.add(piece);
-            records += piece.rows.length;
-            progress.show("copying", records, total);
-            yield piece.bytes;
-          }
-        };
-        return (isStdout ? copyTo(toOutput(stdout), pieces()) : save(file, pieces())).catch((error: unknown) => {
-          throw failureOf(error, outcome);
-        });
-      }),
-    ).finally(progress.clear);
+        return copy(client.backup({ signal }), total);
+      });
+    }).finally(progress.clear);
     const { node, begun, warning, lostKeys } = contents.report();
     const result = json ? JSON.stringify({ file, bytes, node, begun, warning }) : `${name}: ${bytesText(bytes)} from ${printable(node)}`;
     (isStdout ? stderr : stdout).write(`${result}\n`);

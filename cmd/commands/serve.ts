@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CLUSTERPB_SCHEMAS } from "../../lib/server/clusterpb.ts";
 import type { LogFormat } from "../../lib/runtime/log.ts";
-import type { ServeOptions } from "../../lib/server/serve.ts";
+import type { NodeStatus, ServeOptions } from "../../lib/server/serve.ts";
 import { accessLines } from "../cli/access-lines.ts";
 import { AGREE_ARGS, readAgree } from "../cli/agree-flags.ts";
 import { writeLine } from "../../lib/runtime/log-queue.ts";
@@ -65,7 +65,8 @@ export const SERVE_ARGS = {
     type: "string",
     valueHint: "http://localhost:8002,http://localhost:8003",
     required: true,
-    description: "Comma-separated URLs of the other nodes, which need not be running yet. Use --peers= for a single node.",
+    description:
+      "Comma-separated URLs of the other nodes, which need not be running yet. Use --peers= for a first node. A used folder keeps its members.",
   },
   join: {
     type: "string",
@@ -314,6 +315,7 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   // Under `concord up` with default settings, every node would print the same line, so skip it.
   const isDefaultLocalCluster = process.connected && options.clusterKeyFile === undefined;
   if (!isDefaultLocalCluster) for (const line of accessLines(options)) logInfo(line);
+  for (const line of savedMemberLines(options, node.kv.status().peers)) logInfo(line);
   for (const line of mergeLines(options.merge)) logInfo(line);
   for (const line of [...unusedVariableLines(env, sources), ...warnings]) log.write("warn", line);
   if (process.connected) process.send?.({ listening: node.port });
@@ -327,6 +329,14 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   const reasons = node.whyKeepFolder().join("; ");
   logInfo(reasons === "" ? line : `${line}. Keep ${options.folder}, which may hold the only copy of some writes: ${reasons}`);
   return EXIT.done;
+}
+
+/** `--peers=` looks like a node alone, but a hub needs to keep its spokes. */
+function savedMemberLines({ peers, join: others = [] }: ServeOptions, members: NodeStatus["peers"]): string[] {
+  if (peers.length + others.length > 0 || members.length === 0) return [];
+  const names = members.slice(0, 5).map(({ name, address }) => name || address);
+  const all = members.length > names.length ? `${names.join(", ")} and ${members.length - names.length} more` : names.join(", ");
+  return [`is not alone: it keeps the members in its folder (${all}), and takes their writes and deletions`];
 }
 
 /** At boot, an interface may get its address after the node has started. The exit code must then let systemd try again. */

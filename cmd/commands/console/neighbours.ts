@@ -38,7 +38,7 @@ export function findNeighbours(
       peers: [],
       line: `${name} does not look for ${wanted}, because ${folder} is a separate store; --peers=${peers.join()} joins them`,
     };
-  return { peers, line: `${name} shares its data with ${wanted}; --peers= starts it without them` };
+  return { peers, line: `${name} shares its data with ${wanted}; with a new folder, --peers= starts it without them` };
 }
 
 /** Call it after the node has created its folder. */

@@ -35,7 +35,7 @@ export function fillingPartOf(completeness: Completeness, filling: Filling | und
 export function markStorageIn(folder: string, log: Log): MarkStorage {
   const file = join(folder, FILLING_FILE);
   return {
-    mark: existsSync(file) ? readMark(file) : undefined,
+    mark: markIn(folder),
     save(mark) {
       try {
         // A mark that returns after a power loss only costs one more comparison.
@@ -49,7 +49,9 @@ export function markStorageIn(folder: string, log: Log): MarkStorage {
 }
 
 /** Releases up to 0.9.0 leave an empty file while they wait. */
-function readMark(file: string): FillingMark {
+export function markIn(folder: string): FillingMark | undefined {
+  const file = join(folder, FILLING_FILE);
+  if (!existsSync(file)) return undefined;
   try {
     const { hasWaited, sources } = JSON.parse(readFileSync(file, "utf8")) as FillingMark;
     return { hasWaited, sources: sources.map(({ id, address }) => ({ id: id.toString(), address: address.toString() })) };
