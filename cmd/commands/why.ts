@@ -1,4 +1,5 @@
 /** `concord why`: draws a small graph of a key's writes, the values that they replaced, and the rule that chose the result. */
+import type { Client } from "../../lib/client/sdk/client.ts";
 import { ClientError } from "../../lib/client/sdk/error.ts";
 import { valuesAsTexts } from "../../lib/client/sdk/json-text.ts";
 import { createCommand } from "../cli/command.ts";
@@ -40,6 +41,7 @@ export interface Why {
     readonly time?: string;
     readonly member?: string;
     readonly by: readonly string[];
+    readonly byNode?: string;
   }[];
   readonly holders: readonly {
     readonly name: string;
@@ -70,13 +72,14 @@ export const why = createCommand({
   ],
   async run({ key, json, ...connection }, { stdout }) {
     const path = `/v1/why/${encodeURIComponent(key)}`;
-    const { text } = await withClient(connection, (client) =>
-      client.request("GET", `${path}?types`).catch((error: Error) => {
-        // An older node refuses the parameter.
-        if (error.cause instanceof ClientError && error.cause.field === "types") return client.request("GET", path);
+    const ask = (client: Client, parameters: readonly string[]): ReturnType<Client["request"]> =>
+      client.request("GET", parameters.length === 0 ? path : `${path}?${parameters.join("&")}`).catch((error: Error) => {
+        // An older node refuses the parameters that it does not know.
+        const known = parameters.filter((name) => !(error.cause instanceof ClientError && error.cause.field === name));
+        if (known.length < parameters.length) return ask(client, known);
         throw error;
-      }),
-    );
+      });
+    const { text } = await withClient(connection, (client) => ask(client, ["types", "byNode"]));
     await writeAll(stdout, json ? `${text}\n` : renderWhy(JSON.parse(valuesAsTexts(text)) as Why, createPaint(stdout)));
     return EXIT.done;
   },
@@ -108,7 +111,10 @@ export function renderWhy(about: Why, paint: Paint): string {
   }
   const rest = gone.filter(({ dot }) => !shown.has(dot));
   if (rest.length > 0) lines.push("  removed by a deletion, or by a write that was later removed");
-  for (const entry of rest) lines.push(`    x ${goneText(entry)}, by ${entry.by.join(", ")}`);
+  for (const entry of rest) {
+    const remover = entry.byNode === undefined ? "a node that is not known here" : printable(entry.byNode);
+    lines.push(`    x written as ${goneText(entry)}`, `      removed at ${remover}, by ${entry.by.join(", ")}`);
+  }
   const isCollection = writes.some(({ member }) => member !== undefined);
   const rows = holders.map(({ name, address, holds, writes: theirs = [] }) => {
     const other = isCollection || theirs.length === 0 ? "holds other members" : `holds ${theirs.join(", ")}`;

@@ -11,13 +11,14 @@ import { textOfBytes, valueJson } from "../../core/collections/member-json.ts";
 import type { Held as HeldMember } from "../../core/collections/source.ts";
 import { formatStreamId, HEAD_NAME, idInName } from "../../core/collections/stream-records.ts";
 import { Stream } from "../../core/collections/stream.ts";
-import { formatDot, includesDot, type Dot } from "../../core/data/dot.ts";
+import { COUNTER_MAX, formatDot, includesDot, type Dot } from "../../core/data/dot.ts";
 import { byTime, isExpired, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { isMemberKey, membersPrefix } from "../../core/data/reserved-keys.ts";
 import { COLLECTION_TYPES, TYPE_NAMES, type Collection, type CollectionType } from "../../core/interface/collections.ts";
 import type { KvHolder, KvValue, KvWhy, KvWhyGone, KvWhyWrite } from "../../core/interface/kv.ts";
 import { isTextType } from "../../core/json/text.ts";
-import type { EntryKey } from "../../core/data/layout.ts";
+import { indexAt, keyOfRow, type EntryKey } from "../../core/data/layout.ts";
+import { readPastDamage } from "../../core/rows/walk.ts";
 import type { Held } from "../../core/interface/output.ts";
 import { concurrentHyperLogLogs } from "../../core/policy/hyperloglog.ts";
 import { show as shownBy } from "../../core/policy/policy.ts";
@@ -80,7 +81,10 @@ export function explain(about: WhyAbout): KvWhy {
         seen: seenOf(sibling),
       };
     });
-  const goneLast = gone.slice(-GONE_MAX).reverse().map(goneOf);
+  const goneLast = gone
+    .slice(-GONE_MAX)
+    .reverse()
+    .map((removal) => ({ ...goneOf(removal), byWriter: removerOf(removal, gone, store) }));
   const rule = shown !== undefined && hidden.length > 0 ? becauseOfTypes(shown, hidden) : becauseOf(shown, siblings, showing.nowMs);
   const because = rule + (members.some(({ isPartial }) => isPartial) ? "; only the first members are listed" : "");
   return { shown, because, writes: [...members.flatMap((some) => some.writes), ...writes], gone: goneLast };
@@ -132,6 +136,17 @@ function labelOf(type: CollectionType, name: Buffer): string {
 /** Leaves out deadlines and removal marks. */
 function isOfMember({ key, written }: Removal): boolean {
   return COLLECTION_TYPES.some((type) => type === placeOf(key).part) && written?.contentType !== REMOVAL_MARK.contentType;
+}
+
+/** A deletion stores no name. Its author is known if that is this node, or if another write of the same incarnation is still here. */
+function removerOf({ dot, by: [only, ...others] }: Removal, gone: readonly Removal[], store: Store): string | undefined {
+  if (only === undefined || others.length > 0 || includesDot([only], dot)) return undefined;
+  const { incarnation } = only;
+  if (incarnation === store.incarnation) return store.options.name;
+  const { rows } = readPastDamage(store.reader, indexAt(incarnation, 0), indexAt(incarnation, COUNTER_MAX), 1);
+  const held = rows.flatMap(({ value }) => store.read(keyOfRow(value)));
+  const known = [...held, ...gone.map((one) => ({ ...one.written, dot: one.dot }))];
+  return known.find((one) => one.dot.incarnation === incarnation)?.writer;
 }
 
 function goneOf(removal: Removal): KvWhyGone {

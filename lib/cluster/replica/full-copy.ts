@@ -15,6 +15,10 @@ import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementP
 import { write, type WriteInput } from "./write.ts";
 import { duplicatesExtra, withPingExtras, type PingOutput } from "./ping-extras.ts";
 
+export const LAYOUT_ADVICE =
+  "One start with --copies partitions a folder for good. Start all nodes with --copies, or go back: " +
+  "back up the partitioned node, which may have writes of its own, and start it with an empty folder and without the flag";
+
 export function fullCopyOf(store: Store): PlacementPlan {
   return {
     peering: { pingsEverybody: false, staysMember: false, isCompared: ({ extras }) => extras?.ring === undefined },
@@ -141,7 +145,7 @@ export class FullCopy implements Placement {
   }
 
   onPing(ping: Ping, member: ClusterMember, now: Now): Output[] {
-    const why = ping.extras?.ring === undefined ? undefined : "it runs with --copies and this node does not";
+    const why = ping.extras?.ring === undefined ? undefined : `that node is partitioned and this one is not. ${LAYOUT_ADVICE}`;
     this.copy.puller.onPing(member.address, ping.extras?.isCatchingUp === true, now);
     if (ping.extras?.isPushing === true || this.copy.pusher.isSlowTo(member.address, now)) this.copy.onSlowPush(member.address, now);
     if (why === undefined) this.copy.onCompared(member, sameSummary(ping.summary, this.summary()), now, ping.extras?.seen);

@@ -199,6 +199,8 @@ export interface KvWhyGone {
   readonly held: Pick<KvValue, "contentType" | "value"> | undefined;
   /** The writes that replaced it, or through which this node learned of the replacement. */
   readonly by: readonly string[];
+  /** The node that made the write in `by`, if there is only one and its author is known. */
+  readonly byWriter?: string | undefined;
   /** Set if it was a member of a collection: its name, or "" for a list's element and for a name of over 192 bytes. */
   readonly member?: string | undefined;
 }

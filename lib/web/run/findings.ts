@@ -152,6 +152,8 @@ function progressOf({ status, address }: ClusterNode, nodes: readonly ClusterNod
     return `A repair is running: ${count(entriesIn)}${of} entries received, ${size(bytesIn)}${left}.`;
   }
   if (status?.stalledRepairs !== undefined) return "Its repairs are stalled. See the node's log for the reason.";
+  if (status?.attention.some((text) => text.startsWith("This node exchanges no data")) === true)
+    return "It exchanges no data with some nodes, so no repair will help.";
   return "The next pings will start a repair.";
 }
 

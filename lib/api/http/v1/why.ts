@@ -41,6 +41,9 @@ const responseSchema = v.object({
     v.array(
       v.object({
         ...{ dot: v.string(), node: v.optional(v.string()), time: v.optional(v.string()), by: v.array(v.string()) },
+        byNode: v.optional(
+          v.pipe(v.string(), v.description("The node that removed it, if known. `node` and `time` are those of the write.")),
+        ),
         member: v.optional(v.string()),
         ...schemas.valueMembers,
       }),
@@ -68,7 +71,7 @@ export function createWhy({ keyspace, commands }: OperationDeps): Operation {
     description:
       "Returns the key's writes, what they replaced, the merge policy that produced the value, and which writes each node holds now. " +
       "It queries the peers, and also works for a missing or deleted key.",
-    query: { db, types: schemas.types },
+    query: { db, types: schemas.types, byNode: v.optional(schemas.flag("Adds byNode to the writes in gone."), "false") },
     headers: {},
     responses: { 200: { description: "What this node knows.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 503],
@@ -82,7 +85,7 @@ export function createWhy({ keyspace, commands }: OperationDeps): Operation {
       const head = JSON.stringify({ key, rule: shown?.rule, because, ...names }).slice(0, -1);
       const value = shown === undefined ? "" : `,${valueText(shown)}`;
       const list = writes.map(writeText).join(",\n");
-      const lost = gone.map(goneText).join(",");
+      const lost = gone.map((one) => goneText(query.byNode ? one : { ...one, byWriter: undefined })).join(",");
       const body = `${head}${value},"writes":[${list}],"gone":[${lost}],"holders":${JSON.stringify(holders)}}`;
       return json(c, body);
     },
@@ -105,9 +108,9 @@ function writeText({ value, isExpired, replaced, seen, member }: KvWhyWrite): st
   return `${JSON.stringify(about).slice(0, -1)},${valueText(value)}}`;
 }
 
-function goneText({ dot, writer, writtenMs, held, by, member }: KvWhyGone): string {
+function goneText({ dot, writer, writtenMs, held, by, byWriter, member }: KvWhyGone): string {
   const time = writtenMs === undefined ? undefined : new Date(writtenMs).toISOString();
-  const text = JSON.stringify({ dot, node: writer, time, member, by });
+  const text = JSON.stringify({ dot, node: writer, time, member, by, byNode: byWriter });
   return held === undefined ? text : `${text.slice(0, -1)},${valueField(held)}}`;
 }
 

@@ -6,6 +6,7 @@ import type { Ping } from "../../../core/wire/message.ts";
 import { RING_RECEIPTS_MAX, type RingReport } from "../../../core/wire/ring-report.ts";
 import type { ClusterMember } from "../../membership/member.ts";
 import { refusedOf } from "../../repair/puller.ts";
+import { LAYOUT_ADVICE } from "../../replica/full-copy.ts";
 import type { Input } from "../../replica/input.ts";
 import { duplicatesExtra, withPingExtras } from "../../replica/ping-extras.ts";
 import type { RingParts } from "./parts.ts";
@@ -94,7 +95,7 @@ export class Reports {
 
   /** A node without copies adopts the number of partitions of the ring that it joins. */
   #whyOtherLayout(report: RingReport | undefined): string | undefined {
-    if (report === undefined) return "this node runs with --copies and it does not";
+    if (report === undefined) return `this node is partitioned and that one is not. ${LAYOUT_ADVICE}`;
     const { stores } = this.#deps;
     if (report.partitions === stores.partitions || report.copies.length === 0 || stores.held().length === 0) return undefined;
     return `it has ${report.partitions} partitions and this node has ${stores.partitions}`;
