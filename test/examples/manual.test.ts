@@ -1,13 +1,16 @@
 /** Runs every command and program of the manual (manual.ts). Pages share nodes where they can, because starting one is the main cost. */
 import { chmodSync, readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
-import type { RingReport } from "../../lib/core/interface/ring-status.ts";
+import type { NodeReport } from "../../lib/client/sdk/client.ts";
+import type { RingReport, RingStatus } from "../../lib/core/interface/ring-status.ts";
 import { fillCertificateFolder } from "../../lib/net/auth/certificate-folder.ts";
 import { startRedisServer } from "../api/redis/compare.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { primaryStatus } from "../server/primary/support.ts";
 import { startEtcd } from "../support/etcd.ts";
 import { freePorts } from "../support/ports.ts";
+import { isRingSettled } from "../support/rings.ts";
 import { certificatesFor, clusterKeyFile, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
@@ -63,15 +66,75 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   scene.replace({ "consul kv export": "cat consul.json", "localhost:6379": "localhost:8002" });
   await scene.page("import-export");
   await scene.page("membership", { before: "10.0.0.3" });
-  await scene.page("backups", { before: "--node" });
-  await scene.prepare("concord del user/ada");
-  await scene.page("backups", { from: "--node", before: "--data" });
-  t.deepEqual(await getJson(scene, "/v1/kv/user/ada"), { name: "Ada" });
+  await scene.page("backups", { before: "--data" });
   await Promise.all([scene.stop(), first.stop(), second.stop()]);
   await scene.prepare("rm -r data");
   await scene.page("backups", { from: "--data" });
   t.deepEqual(await getJson(scene, "/v1/kv/user/ada"), { name: "Ada" });
 });
+
+for (const [mode, flag] of Object.entries({ "the default mode": "", voters: "--voters=node1,node2,node3", "a ring": "--copies=2" }))
+  test.serial(`after a mistake, with ${mode}: the keys return, and a running writer loses nothing`, async (t) => {
+    const scene = await Scene.open(t);
+    const serve = (n: number, peers: string) =>
+      scene.prepare(`concord serve --id=node${n} --port=800${n} --pingfreq=1 --timeout=2 --peers=${peers} ${flag} | tee node${n}.log`);
+    await Promise.all([1, 2, 3].map((n) => serve(n, "http://localhost:8001,http://localhost:8002,http://localhost:8003")));
+    const statusAt = (port: number) => getJson<NodeReport & RingStatus & { readonly ready: boolean }>(scene, "/status", port);
+    const settled = (ports: readonly number[]) =>
+      waitFor("the nodes to agree", async () => {
+        const all = await Promise.all(ports.map(statusAt));
+        if (mode === "a ring") return isRingSettled(all);
+        return all.every(({ ready, hash, incomplete }) => ready && hash === all[0]!.hash && incomplete?.length === 0);
+      });
+    await waitFor("readiness", async () => (await statusAt(8001)).ready);
+    if (mode === "a ring") await settled([8001, 8002, 8003]);
+    const send = await connectLines(t, scene.port(8001));
+    const lines = [
+      "HSET user:1 name Ann",
+      "MSET user:2 Bob user:22 Cy",
+      "SELECT 3",
+      "MSET job:1 a done:1 b",
+      "SELECT 0",
+      "SET cart:1 c EX 9000",
+    ];
+    for (const line of lines) await send(line);
+    await settled([8001, 8002, 8003]);
+    if (mode === "a ring") await scene.prepare("concord backup before.backup");
+    else {
+      await scene.prepare("kill -9 $(cat data/node3/concord-pid)");
+      await waitFor("a write without node3", async () => (await put(scene, "probe")).ok);
+    }
+    t.is(await send("FLUSHALL"), "+OK");
+    await send("HSET user:1 seen now");
+
+    const writer = await connectLines(t, scene.port(8002));
+    const stop = new AbortController();
+    const writing = (async () => {
+      const replies: string[] = [];
+      while (!stop.signal.aborted) replies.push(await sleep(10).then(() => writer("RPUSH today x")));
+      return replies;
+    })();
+    await scene.page("mistakes", { before: "concord backup" });
+    if (mode !== "a ring") await scene.page("mistakes", { from: "concord backup", before: "--list" });
+    t.like(await scene.page("mistakes", { from: "--list", before: "user:2" }), ['restore\t"cart:1"']);
+    await scene.page("mistakes", { from: "user:2", before: "job:" });
+    t.deepEqual([await send("GET user:2"), await send("EXISTS user:22")], ["$Bob", ":0"]);
+    const restored = await scene.page("mistakes", { from: "job:", before: "--data=" });
+    t.is(restored[0], "3 keys restored, 2 unchanged, 1 skipped (changed since the backup)");
+    t.true(restored.includes('concord restore: skipped "user:1"'));
+    t.deepEqual(await scene.page("mistakes", { from: "--data=data/before", before: "--overwrite" }), ['{"name":"Ann"}']);
+    t.deepEqual(await scene.page("mistakes", { from: "--overwrite" }), ["0 keys restored, 1 unchanged"]);
+    stop.abort();
+    const replies = await writing;
+    t.is(replies.at(-1), `:${replies.length}`);
+    t.is(await writer("LLEN today"), `:${replies.length}`);
+    t.deepEqual([await send("HGET user:1 name"), await send("GET user:22")], ["$Ann", "$Cy"]);
+    if (mode === "a ring") return;
+    await serve(3, "");
+    await notices(scene, "is not alone: it keeps the members in its folder (node", async () => undefined);
+    await settled([8001, 8002, 8003]);
+    t.is((await getJson<{ readonly value: string }>(scene, "/store/key?key=user:22", 8003)).value, "Cy");
+  });
 
 test.serial("the pages that use npm start: the first steps, a conflict and a cut link", async (t) => {
   const scene = await Scene.open(t);
