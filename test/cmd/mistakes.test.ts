@@ -157,7 +157,7 @@ async function contentOf(folder: string): Promise<string[]> {
 }
 
 test("a stopped node's folder is backed up without a change, and a running node's is refused", async (t) => {
-  const { home, folder, node, at, file } = await start(t, ["SET a 1", "SADD s 1 2 3", "SELECT 3", "RPUSH l 1 2"]);
+  const { home, folder, node, at, file } = await start(t, ["SET a 1 EX 9000", "SADD s 1 2 3", "SELECT 3", "RPUSH l 1 2"]);
   await writeFile(join(folder, "concord-pid"), `${process.pid}\n`);
   t.regex((await runCommand(backup, [file, `--data=${folder}`])).failure, /n1 is open in process \d+: stop that node, or .* --node/);
   t.is((await runCommand(backup, [join(home, "live"), at], { env: { CONCORD_DATA: folder } })).exitCode, 0);
@@ -170,6 +170,11 @@ test("a stopped node's folder is backed up without a change, and a running node'
   t.regex((await runCommand(restore, [file, "--dry-run"])).stdout, /is intact, with 3 keys\n$/);
   await runCommand(restore, [file, `--data=${join(home, "new")}`]);
   t.is((await startTestNode(t, { folder: join(home, "new") })).kv.hash(), hash);
+  // The expiry index depends on the node's name, so a scrub under the folder's name would rewrite it.
+  await cp(folder, join(home, "moved"), { recursive: true });
+  await runCommand(backup, [`${file}2`, `--data=${join(home, "moved")}`]);
+  const rowsIn = async (one: string) => /"rows":(\d+)/.exec((await runCommand(restore, [one, `--data=${one}.data`, "--json"])).stdout)![1];
+  t.is(await rowsIn(`${file}2`), await rowsIn(file));
 });
 
 test("the backup of a folder says that it is partial, lacks agreed keys or is damaged, and a ring's share is refused", async (t) => {

@@ -126,7 +126,8 @@ async function load(storage: Storage, options: StoreOptions, isRescued: boolean)
 }
 
 function scrubIfSmall(store: Store): ScrubFinding | undefined {
-  const { budget } = store.options;
+  const { budget, skipsScrub } = store.options;
+  if (skipsScrub === true) return undefined;
   const hasFewValues = store.count <= shareOf(budget, SCRUB_AT_OPEN_MAX);
   const finding = hasFewValues ? new Scrub(store).runWithin(shareOf(budget, SCRUB_AT_OPEN_BYTES_MAX)) : undefined;
   store.wasOpenedUnchecked = finding === undefined;

@@ -473,6 +473,8 @@ function expiredIn(before: Siblings, after: Siblings, nowMs: number): readonly D
 }
 
 export interface StoreOptions {
+  /** For a verified backup that is only read. Under another name than its writer's, a scrub would miss every row of the expiry index. */
+  readonly skipsScrub?: boolean;
   /** This node's name. It is stored with each value and breaks ties between equal timestamps. */
   readonly name: string;
   readonly digestKey: DigestKey;

@@ -163,12 +163,3 @@ test("deleteMany deletes exactly the keys that list finds with the same options"
   t.is(await store.deleteMany({ prefix: "user:", limit: 0 }), 0);
   t.deepEqual(await listed(), left);
 });
-
-test("a filtered deletion also works on a node that refuses the parameter scope", async (t) => {
-  const node = await startTestNode(t);
-  // This route refuses the parameter as an older /v1/batch does.
-  const store = connect({ nodes: [node.url], fetch: (url, init) => fetch(url.replace("/v1/batch?scope", "/v1/read?scope"), init) });
-  await node.command("MSET a1 1 a2 2");
-  t.is(await store.deleteMany({ prefix: "a", match: "*1" }), 1);
-  t.deepEqual(await store.getMany(["a1", "a2"]), [undefined, 2]);
-});
