@@ -217,7 +217,8 @@ async function loseOverwrites(t: ExecutionContext, options: Partial<ServeOptions
 
   const checkRestoreAt = async (node: TestNode): Promise<void> => {
     const { exitCode, stdout } = await runCommand(restore, [path("backup"), `--node=${node.url}`]);
-    t.deepEqual([exitCode, stdout], [0, "2 keys restored, 0 unchanged, 1 skipped (changed since the backup)\n"]);
+    const lines = ["2 keys restored, 0 unchanged, 1 skipped (changed since the backup)", 'concord restore: skipped "newer"'];
+    t.deepEqual([exitCode, stdout.split("\n", 2)], [0, lines]);
     await until("the end of the quarantine", () => nodes.every(({ kv }) => kv.status().scrub.waiting === 0), nodes);
     t.is(await node.command("MGET lost newer"), '1) "saved"\n2) "2"');
     t.is(await node.command("HMGET hash lost newer removed"), '1) "saved"\n2) "2"\n3) (nil)');
