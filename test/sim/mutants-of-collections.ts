@@ -147,14 +147,14 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "caches: a page outlives its view",
     laws: true,
-    file: "lib/core/collections/recent-pages.ts",
+    file: "lib/core/collections/pages/recent-pages.ts",
     find: "const pages: (Page | undefined)[] = [];",
     replace: "const pages: (Page | undefined)[] = ((globalThis as any).pages ??= []);",
   },
   {
     name: "caches: a page answers for rows before its start",
     laws: true,
-    file: "lib/core/collections/recent-pages.ts",
+    file: "lib/core/collections/pages/recent-pages.ts",
     find: "page === undefined || (isBack ? to > page.to : from < page.from)",
     replace: "page === undefined",
   },

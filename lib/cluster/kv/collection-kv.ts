@@ -1,8 +1,8 @@
 /** The part of a node's Kv that knows about collections: what a key with member entries shows, and what a write to one needs. */
 import { deadlineIn } from "../../core/collections/deadline.ts";
 import { deadlineKey } from "../../core/collections/entries.ts";
-import { KeptPages } from "../../core/collections/kept-pages.ts";
-import { withRecentPages } from "../../core/collections/recent-pages.ts";
+import { KeptPages } from "../../core/collections/pages/page-cache.ts";
+import { withRecentPages } from "../../core/collections/pages/recent-pages.ts";
 import { decodeSummary, SUMMARY } from "../../core/collections/rows.ts";
 import { KeyState } from "../../core/collections/state.ts";
 import { hasReceived, readCollectionToken, type CollectionVersion } from "../../core/collections/version-token.ts";

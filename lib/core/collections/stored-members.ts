@@ -13,7 +13,7 @@ import { unlessCleared } from "./derived.ts";
 import { memberIn, memberKey } from "./entries.ts";
 import { sectionOfTally, talliesOf } from "./groups/members.ts";
 import { afterScore, END, isHashed, SCORE_BYTES, scoreIn, type Ends } from "./ids.ts";
-import { KEPT_BYTES_MAX, KEPT_MEMBERS_MAX, type KeptPage, type KeptPages } from "./kept-pages.ts";
+import { KEPT_BYTES_MAX, KEPT_MEMBERS_MAX, type KeptPage, type KeptPages } from "./pages/page-cache.ts";
 import { CLEARING, decodeClearing, decodeSummary, decodeTally, orderPrefix, SUMMARY, tallyAt, valueCount, type Summary } from "./rows.ts";
 import { ALL_BY_NAME, NO_BYTES, sourceOf, spanAfter, type Counted, type Held, type MemberSource, type Span } from "./source.ts";
 

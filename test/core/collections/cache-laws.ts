@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { memberKey } from "../../../lib/core/collections/entries.ts";
 import { rebuildDerived } from "../../../lib/core/collections/rebuild.ts";
-import { withRecentPages } from "../../../lib/core/collections/recent-pages.ts";
+import { withRecentPages } from "../../../lib/core/collections/pages/recent-pages.ts";
 import {
   copyOfSummary,
   decodeSummary,

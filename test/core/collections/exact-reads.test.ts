@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
 import { build } from "esbuild";
-import { KEPT_BYTES_MAX, KeptPages } from "../../../lib/core/collections/kept-pages.ts";
+import { KEPT_BYTES_MAX, KeptPages } from "../../../lib/core/collections/pages/page-cache.ts";
 import { NO_BYTES, type Held } from "../../../lib/core/collections/source.ts";
 import { compared } from "../../support/explained.ts";
 import { ROOT } from "../../support/launch.ts";
@@ -72,7 +72,7 @@ const BUGS: readonly (readonly [name: string, law: keyof typeof LAWS, file: stri
   ["a long name is taken from its order row", "reads", STORED, ' && !isHashed("zset", id)', ""],
   ["a draft's count includes what it has removed", "reads", SOURCE, " - this.#hiddenKeys.countIn(passed)", ""],
   ["a draft's count leaves no room for its additions", "reads", SOURCE, "max - this.#ownKeys.countIn(span)", "max"],
-  ["a page outlives its sum", "reads", "core/collections/kept-pages.ts", "slot?.sum === sum && slot.page", "slot?.page"],
+  ["a page outlives its sum", "reads", "core/collections/pages/page-cache.ts", "slot?.sum === sum && slot.page", "slot?.page"],
   ["an outdated view keeps a page", "view", STORED, "stored?.sum !== sum", "stored === undefined"],
   ["pages outlive a scrub", "scrub", "cluster/kv/kv.ts", "collections.pages.clear()", "void 0"],
 ];

@@ -4,8 +4,8 @@
  * No write has to invalidate a page. It is kept with its collection's sum of dots, and a dot names one write, so equal sums mean equal
  * members. Only damage breaks that, which is why a scrub clears all pages.
  */
-import type { Hash128 } from "../data/digest.ts";
-import { NO_BYTES, type Held } from "./source.ts";
+import type { Hash128 } from "../../data/digest.ts";
+import { NO_BYTES, type Held } from "../source.ts";
 
 /** The first members of a walk. */
 export interface KeptPage {

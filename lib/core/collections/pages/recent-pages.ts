@@ -2,10 +2,10 @@
  * Keeps the last page that a view of a collection has read in each direction. The scripts of one commit share a view, and each of them
  * reads the same end of a queue or a stream.
  *
- * Nothing invalidates a page, because it ends with its view. A view is used before the next write, or else its user validates it (../transactions/read-set.ts).
+ * Nothing invalidates a page, because it ends with its view. A view is used before the next write, or else its user validates it (../../transactions/read-set.ts).
  */
-import type { StorageKey, StoragePage } from "../ports.ts";
-import type { RowReader } from "./stored-members.ts";
+import type { StorageKey, StoragePage } from "../../ports.ts";
+import type { RowReader } from "../stored-members.ts";
 
 /** All rows of the range [from, to), in the order of the read. */
 interface Page {
