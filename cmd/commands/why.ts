@@ -40,6 +40,7 @@ export interface Why {
     readonly node?: string;
     readonly time?: string;
     readonly member?: string;
+    readonly value?: unknown;
     readonly by: readonly string[];
     readonly byNode?: string;
   }[];

@@ -1,6 +1,7 @@
 /** `concord lesson --check` rejects wrong solutions on real nodes. test/examples/ runs the right ones. */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { LESSONS } from "../../cmd/commands/lesson/course.ts";
 import { lesson } from "../../cmd/commands/lesson/lesson.ts";
@@ -141,6 +142,43 @@ for (const [position, { writes, missing }] of WRONG.entries()) {
     await assertMissing(t, [String(number), `--node=${nodes[0]!.url}`], missing);
   });
 }
+
+/** Requests such as `2 PUT key?ttl=1 value`, each at node 1 or 2, or `pause`. */
+const LIKELY_MISTAKES: readonly (readonly [lesson: number, requests: readonly string[], missing: readonly string[]])[] = [
+  [
+    6,
+    [
+      "1 PUT invitation?ttl=60 hi",
+      "1 POST tries/increment?ttl=60",
+      "1 POST tries/increment?ttl=60",
+      "pause",
+      "2 POST tries/increment?ttl=60",
+      "2 PUT invitation?ttl=3600 hi",
+    ],
+    ["written a second time", "a later login has restarted the minute"],
+  ],
+  [
+    7,
+    ["1 PUT order/1 soup", "1 PUT orders 1", "1 PUT order/tea tea", "1 DELETE order/tea"],
+    ["orders did not change while order/tea existed"],
+  ],
+  [
+    10,
+    ["1 PUT seat/2 ada", "2 PUT seat/2 ben", "1 PUT seat/1 ada", "1 PUT seat/1 ben", "1 PUT refund/seat/1 zebra"],
+    ["seat/2 was sold twice", '"zebra" has the refund, but never had seat/1'],
+  ],
+];
+
+for (const [number, requests, missing] of LIKELY_MISTAKES)
+  test.serial(`lesson ${number} rejects the mistake that it is about`, async (t) => {
+    const nodes = await startPair(t);
+    for (const request of requests) {
+      const [at, method = "", path = "", body = null] = request.split(" ");
+      if (at === "pause") await sleep(3_000);
+      else t.true((await fetch(`${nodes[Number(at) - 1]!.url}/v1/kv/${path}${path.includes("?") ? "&" : "?"}w=2`, { method, body })).ok);
+    }
+    await assertMissing(t, [String(number), `--node=${nodes[0]!.url}`], missing);
+  });
 
 test.serial("while the other node is unreachable, lesson 3 asks to join the link first", async (t) => {
   const [one, other] = (await startPair(t)) as [TestNode, TestNode];

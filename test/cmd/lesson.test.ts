@@ -62,6 +62,7 @@ function viewWith(
   const names = ["node1", "node2"];
   return {
     nodes: names.map((name) => ({ name, address: name, state: "up" })),
+    nowMs: NOW_MS,
     why: async (key) => ({ key, because: "", writes: [], gone: [], holders: [], ...keys[key] }),
     whyAt: () => Promise.reject(new Error("only the first node is known")),
     read: async (key) => read[key] && { ttl: undefined, ...read[key] },

@@ -10,6 +10,8 @@ import type { Why } from "../why.ts";
 export interface ClusterView {
   /** The queried node comes first. */
   readonly nodes: readonly ClusterNode[];
+  /** The cluster's time just before the checks began. */
+  readonly nowMs: number;
   readonly why: (key: string) => Promise<Why>;
   /** The same question, put to the node with this address. Each node knows only the replacements that it performed itself. */
   readonly whyAt: (address: string, key: string) => Promise<Why>;
@@ -29,11 +31,12 @@ export async function viewOf(client: Client, withNode: WithNode): Promise<Cluste
   const { nowMs, nodes } = (await getJson("/v1/cluster?history=true")) as Cluster;
   return {
     nodes,
+    nowMs,
     why,
     whyAt: (address, key) => withNode(address, (other) => why(key, other)),
     async read(key) {
       const found = await client.read(key);
-      return found && { value: found.contentType === undefined ? JSON.parse(found.text) : found.text, ttl: found.ttl };
+      return found && { value: JSON.parse(found.text) as unknown, ttl: found.ttl };
     },
     count: async (prefix) => ((await getJson(`/v1/count?prefix=${encodeURIComponent(prefix)}`)) as { readonly count: number }).count,
     startedMs: ({ status }) => status && nowMs - status.uptimeMs,

@@ -122,25 +122,35 @@ export const EXPIRY: readonly Exercise[] = [
       if (value === undefined) return "invitation does not exist, or has expired";
       if (ttl === undefined) return "invitation never expires";
       if (ttl <= 60 || ttl > 3_600) return `invitation expires in ${Math.round(ttl)} s`;
-      const isChanged = (await why("invitation")).gone.length > 0;
-      return isChanged ? undefined : "invitation had this ttl from the start: write it with a ttl of 60, and then use touch";
+      const { writes, gone } = await why("invitation");
+      if (gone.length === 0) return "invitation had this ttl from the start: write it with a ttl of 60, and then use touch";
+      // A touch keeps the time of the write.
+      return gone.some(({ time }) => time === writes[0]?.time)
+        ? undefined
+        : "invitation was written a second time: change its ttl with touch";
     },
   },
   {
-    goal: "tries counts three failed logins, and expires a minute after the first.",
-    async check({ read }) {
+    goal: "tries counts three failed logins that are a second apart, and expires a minute after the first.",
+    async check({ read, why, nowMs }) {
       const { ttl, value } = (await read("tries")) ?? {};
       if (value === undefined) return "tries does not exist, or has expired";
       if (ttl === undefined) return `tries is ${JSON.stringify(value)}, and never expires`;
       if (ttl > 60) return `tries expires in ${Math.round(ttl)} s`;
-      return Number(value) >= 3 ? undefined : `tries is ${JSON.stringify(value)}`;
+      if (!(Number(value) >= 3)) return `tries is ${JSON.stringify(value)}`;
+      const { writes, gone } = await why("tries");
+      const times = [...writes, ...gone].flatMap(({ time }) => (time === undefined ? [] : Date.parse(time)));
+      const logins = times.sort((a, b) => a - b).slice(-Number(value));
+      if (logins.at(-1)! - logins[0]! < 1_000) return "the logins came at once: delete tries, and wait a second between the increments";
+      const isRenewed = nowMs + 1_000 * ttl > logins[0]! + 60_500;
+      return isRenewed ? "a later login has restarted the minute: delete tries, and give only the first increment a ttl" : undefined;
     },
   },
 ];
 
 export const WATCH: readonly Exercise[] = [
   {
-    goal: "orders holds the number of orders, and is updated automatically.",
+    goal: "orders holds the number of orders.",
     async check({ read, count }) {
       const orders = await read("orders");
       const actual = await count("order/");
@@ -149,12 +159,17 @@ export const WATCH: readonly Exercise[] = [
     },
   },
   {
-    goal: "order/tea existed for a second, and is no longer counted.",
+    goal: "order/tea existed for a second, and orders counted it only meanwhile.",
     async check({ read, count, why }) {
       const tea = await why("order/tea");
       if (tea.writes.length > 0) return "order/tea still exists";
       if (tea.gone.length === 0) return "order/tea never existed";
-      return Number((await read("orders"))?.value) === (await count("order/")) ? undefined : "orders does not match the number of orders";
+      const actual = await count("order/");
+      if (Number((await read("orders"))?.value) !== actual) return "orders does not match the number of orders";
+      const wasCounted = (await why("orders")).gone.some(
+        ({ time = "", value }) => time >= (tea.gone[0]!.time ?? "") && Number(value) === actual + 1,
+      );
+      return wasCounted ? undefined : "orders did not change while order/tea existed: let a watch update it, and write order/tea again";
     },
   },
 ];
@@ -192,7 +207,11 @@ export const ONE_KEY: readonly Exercise[] = [
 export const NOT_PROMISED: readonly Exercise[] = [
   onAllNodes("seat/2 has one owner, though two wanted it at the same time.", "seat/2", (seat) => {
     if (seat.writes.length === 0) return "seat/2 has no owner yet";
-    return seat.writes.length > 1 ? "seat/2 has several owners: the requests went to different nodes" : undefined;
+    if (seat.writes.length > 1) return "seat/2 has several owners: the requests went to different nodes";
+    const wasSoldTwice = seat.writes[0]!.replaced.length > 0;
+    return wasSoldTwice
+      ? "seat/2 was sold twice, and the second write replaced the first: delete it, and write with a condition"
+      : undefined;
   }),
   {
     goal: "seat/1 has one owner again, and refund/seat/1 names the other one.",
@@ -203,7 +222,9 @@ export const NOT_PROMISED: readonly Exercise[] = [
       if (seat.writes.length !== 1) return `seat/1 has ${seat.writes.length} owners`;
       if (refund === undefined) return "refund/seat/1 does not exist: one customer paid and got no seat";
       const isOwner = JSON.stringify(refund.value) === JSON.stringify(seat.value);
-      return isOwner ? `${JSON.stringify(refund.value)} has both the seat and the refund` : undefined;
+      if (isOwner) return `${JSON.stringify(refund.value)} has both the seat and the refund`;
+      const hasPaid = seat.gone.some(({ value }) => JSON.stringify(value) === JSON.stringify(refund.value));
+      return hasPaid ? undefined : `${JSON.stringify(refund.value)} has the refund, but never had seat/1`;
     },
   },
 ];

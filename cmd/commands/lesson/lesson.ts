@@ -8,7 +8,17 @@ import { viewOf, type Missing } from "./cluster-view.ts";
 import { checkOwnRule, OWN_RULE_GOALS } from "./own-rule.ts";
 import { createPaint, printable, table, type Output, type Paint } from "../../cli/terminal.ts";
 
-export const lesson = withTrailingWords(withProgram);
+const withWords = withTrailingWords(withProgram);
+
+export const lesson: Command = {
+  flags: withWords.flags,
+  run(argv, terminal) {
+    // Otherwise the program's words would be taken for arguments of this command.
+    const lacksDashes =
+      argv.some((word) => /^--?step\b/.test(word)) && !argv.includes("--") && !argv.some((word) => /^--?h(?:elp)?$/.test(word));
+    return withWords.run(lacksDashes ? argv.filter((word) => /^--?step\b|^(?:\d|all)$/.test(word)) : argv, terminal);
+  },
+};
 
 function withProgram(command: readonly string[]): Command {
   return createCommand({

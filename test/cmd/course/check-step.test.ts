@@ -4,10 +4,12 @@ import { once } from "node:events";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
+import { lesson } from "../../../cmd/commands/lesson/lesson.ts";
 import { MAIN } from "../../support/launch.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { needTool } from "../../torture/tools.ts";
+import { runCommand } from "../terminal.ts";
 import { check, COURSE, IMPATIENT, inParallel, PATIENT, solution } from "./programs.ts";
 
 needTool("python3");
@@ -80,10 +82,10 @@ test.serial("the panic of a Go handler is shown, without its stack", async (t) =
 });
 
 test.serial("the checker waits for a program that starts slowly, and says so", async (t) => {
-  const slow = ["sh", "-c", 'sleep 4; exec "$@"', "sh", ...(await solution(t, 1))];
+  const slow = ["sh", "-c", 'echo warming up; sleep 4; exec "$@"', "sh", ...(await solution(t, 1))];
   const { stderr, exitCode, stdout } = await check(t, 1, slow, "--wait=3", "--only=ping");
   t.is(exitCode, 0, stdout);
-  t.regex(stderr, /node1 is still starting.*Waiting up to 60 s/);
+  t.regex(stderr, /node1 is still starting.*Waiting up to 60 s[^]*port of --port[^]*warming up/);
 });
 
 test.serial("a program that cannot start, ends, hangs or answers nonsense is named", async (t) => {
@@ -101,6 +103,11 @@ test.serial("a program that cannot start, ends, hangs or answers nonsense is nam
     t.regex((await check(t, 1, command, wait)).stdout, shown);
   });
   t.regex((await check(t, 1, ["python3 node.py"])).failure, /"python3 node.py" cannot be started \(ENOENT\)/);
+  t.regex((await check(t, 1, ["./README.md"])).failure, /\(EACCES\): make it executable/);
+  t.regex(
+    (await runCommand(lesson, ["--step=1", "python3", "-u", "node.py"])).failure,
+    /or the -- before it: concord lesson --step=1 -- COMMAND/,
+  );
   t.regex((await check(t, 6, ["sh"])).failure, /the steps are 1 to 5/);
   t.regex((await check(t, 1, ["sh"], "--only=hash")).failure, /has no check "hash"; it has ping, values/);
   t.regex((await check(t, 1, [])).failure, /the command that starts your node is missing/);

@@ -23,3 +23,9 @@ for (const [at, nodes] of WRONG_NODES.entries())
     });
     t.is(missed.join("\n"), "");
   });
+
+test.serial("a node that keeps its name gets that hint from the first check that fails for it", async (t) => {
+  const program = await solution(t, 5, ["randomUUID();", "String(flags.port);"]);
+  const { stdout } = await check(t, 5, program, IMPATIENT, "--seed=2395");
+  t.regex(/Hint: .*/.exec(stdout)?.[0] ?? stdout, /Draw a new name/);
+});

@@ -31,6 +31,7 @@ const SERVER: readonly WrongNode[] = [
   ["values become strings", "values", /the stored value/, [SET, "store.set(key, String(value));"]],
   ["keys are not decoded", "keys", /Decode the parameter/, ['c.req.query("key")', 'c.req.url.split("key=")[1]']],
   ["keys lose their case", "keys", /do not change the key/, [/store\.(set|has|get)\(key/g, "$&.toLowerCase()"]],
+  ["the length of the URL is limited", "keys", /414[^]*3,000 characters in a URL/, ['app.get("/ping"', 'app.use((c, next) => (c.req.url.length > 2048 ? c.text("", 414) : next())); $&']],
   ["the first write wins", "overwrite", /A write replaces the value/, [SET, "if (!store.has(key)) $&"]],
   ["an object is the store", "errors", /Keep the pairs in a Map/, ["store.has(key) ?", "store.has(key) || key in {} ?"]],
   ["a missing key gets 200", "errors", /Answer 404/, [", 404)", ")"]],
@@ -74,6 +75,7 @@ const PUSHES: readonly WrongNode[] = [
 const REPAIRS: readonly WrongNode[] = [
   ["the hash is a number", "hash", /as a string/, ["{ hash: storeHash() }", "{ hash: store.size }"]],
   ["the hash depends on the order", "hash", /sort them first/, hashOf("[...store]")],
+  ["each process has its own hash", "hash", /same result in every process/, hashOf("[store, process.pid]")],
   ["the hash lacks the values", "hash", /Hash the values too/, hashOf("new Set(store.keys())")],
   ["the hash lacks the keys", "hash", /Hash the keys too/, hashOf("[...store.values()].map(sortedJson).sort()")],
   ["the hash joins key and value", "hash", /where a key ends/, hashOf("[...store].map(([key, value]) => key + sortedJson(value)).sort()")],
@@ -110,7 +112,7 @@ const PUSH_DELETION = 'push("DELETE", "/replicate", { key });';
 const DELETIONS: readonly WrongNode[] = [
   ["a deletion is not pushed", "delete", /Push a deletion/, [PUSH_DELETION, ""]],
   ["a missing key is deleted with 200", "delete", /nothing to delete/, [/if \(!store\.delete\(key\)\).*/, "store.delete(key);"]],
-  ["null cannot be deleted", "delete", /whatever its value is/, ["if (!store.delete(key))", "if (!store.get(key) || !store.delete(key))"]],
+  ["null cannot be deleted", "delete", /null is a value too/, ["if (!store.delete(key))", "if (!store.get(key) || !store.delete(key))"]],
   ["a deletion removes a prefix", "delete", /one key only/, [PUSH_DELETION, "$& for (const other of store.keys()) if (other.startsWith(key)) store.delete(other);"]],
   ["the hash counts deletions", "delete", /leave no trace/, add("let gone = 0;"), [PUSH_DELETION, "$& gone++;"], ["objectHash(store)", "objectHash([store, gone])"]],
   ["a deletion is pushed on", "delete", /must not push it on/,
@@ -147,7 +149,7 @@ const DOTS: readonly WrongNode[] = [
   ["the state is sent at every ping", "compare", /only if that differs/, [COMPARED, ""]],
   ["a state with news is pushed on", "delete", /must not push it on/,
     ["merge(await c.req.json<State>());", 'const [state, before] = [await c.req.json(), storeHash()]; merge(state); if (storeHash() !== before) push("POST", "/merge", state);']],
-  ["a merge skips the keys that the peer lacks", "delete", /Push a deletion/,
+  ["a merge skips the keys that the peer lacks", "delete", /A merge goes through all your keys/,
     ["function merge(state: State)", "function merge(state: State, isOwn = false)"], ["...entries.keys(), ", "...(isOwn ? entries.keys() : []), "], ["merge(change)", "merge(change, true)"]],
   ["a value is taken although its dot is known", "stays-deleted", /"deleted here" from "never seen here"/,
     ["!has(context, dot))", "!has(contextOf(ours.map((one) => one.dot)), dot))"]],

@@ -31,7 +31,8 @@ export async function checkStep(request: StepRequest, { stdout, stderr }: Pick<T
   const lastStep = step === "all" ? STEPS.length : Number(step);
   if (!/^(\d|all)$/.test(step) || STEPS[lastStep - 1] === undefined)
     throw usageFailure(`there is no step ${JSON.stringify(step)}; the steps are 1 to ${STEPS.length}, and all`);
-  if (command.length === 0) throw usageFailure(`the command that starts your node is missing: concord lesson --step=${step} -- COMMAND`);
+  if (command.length === 0)
+    throw usageFailure(`the command that starts your node is missing, or the -- before it: concord lesson --step=${step} -- COMMAND`);
   if (!/^[1-9]\d{0,2}$/.test(wait)) throw usageFailure(`--wait must be 1 to 999 seconds, not ${JSON.stringify(wait)}`);
   const planned = plannedFor(request, lastStep);
   const folder = mkdtempSync(join(tmpdir(), "concord-course-"));

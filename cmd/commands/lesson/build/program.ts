@@ -12,6 +12,8 @@ export class Program {
   readonly port: number;
   /** Set if it has ended by itself. */
   exit: string | undefined;
+  /** It has started again beside peers that knew its earlier process. */
+  hasReturned = false;
   readonly #logPath: string;
   /** Where the output of the latest process begins. */
   #logStart: number | undefined;
@@ -47,7 +49,10 @@ export class Program {
     const child = spawn(command, words, { env, detached: process.platform !== "win32", stdio: ["ignore", log, log] });
     closeSync(log);
     await once(child, "spawn").catch(({ code }: NodeJS.ErrnoException) => {
-      const advice = "write the program and its arguments as separate words, and build it first if it is compiled";
+      const advice =
+        code === "EACCES"
+          ? "make it executable with chmod +x, or name its interpreter before it"
+          : "write the program and its arguments as separate words, and build it first if it is compiled";
       throw usageFailure(`${JSON.stringify(command)} cannot be started (${code}): ${advice}`);
     });
     this.#child = child;

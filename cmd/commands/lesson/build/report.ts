@@ -51,7 +51,9 @@ function evidenceLines({ story, last, expected, seen, hint, diagram, logs }: Evi
   const requests =
     diagram.length === 1 ? ["No request has reached an address in --peers."] : ["The last requests between the nodes:", ...diagram];
   const printed = Object.entries(logs).flatMap(([name, lines]) =>
-    lines.length === 0 ? [`${name} has printed nothing.`] : [`The last lines of ${name}:`, ...lines.map((line) => `  ${line}`)],
+    lines.length === 0
+      ? [`${name} has printed nothing. If it should have, flush its output after each line.`]
+      : [`The last lines of ${name}:`, ...lines.map((line) => `  ${line}`)],
   );
   return [
     ...story,

@@ -1,10 +1,12 @@
 /** What a check does to the student's nodes and expects of them. Each action is noted, so that a failure can be told as a story. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, stripVTControlCharacters } from "node:util";
 import type { Prng } from "../../../../lib/sim/prng.ts";
+import { printable } from "../../../cli/terminal.ts";
 import type { Design, StudentCluster } from "./cluster.ts";
+import { lastLinesOf } from "./evidence.ts";
 import { answerText, deletionOf, jsonIn, PING, post, readOf, requestText, send, shortened, type Answer, type Request } from "./http.ts";
-import { touches, type Message, type Network, type Rule } from "./network.ts";
+import { carriesData, hasSucceeded, mentions, touches, type Message, type Network, type Rule } from "./network.ts";
 import type { Program } from "./program.ts";
 
 export interface Finding {
@@ -41,6 +43,11 @@ export interface SceneOptions {
   notify(text: string): void;
 }
 
+export const PUSHED = "After it has stored a write, a node sends it to every address in --peers.";
+export const DELETION_PUSHED = "Push a deletion to the peers, as you push a write.";
+export const NEW_NAME =
+  "The node has restarted and counts from 1 again, so its peers take new writes for old ones. Draw a new name for the dots at each start.";
+
 const POLL_MS = 40;
 /** A compiler may take long. */
 const START_FACTOR = 20;
@@ -61,6 +68,8 @@ export class Scene {
   readonly #prng: Prng;
   readonly #number: number;
   #keys = 0;
+  /** The node that took the last write or deletion, and the messages since. */
+  #lastChange: { readonly node: Program; readonly sent: () => Message[] } | undefined;
 
   /** `number` keeps the keys of the scenes apart. */
   constructor(cluster: StudentCluster, options: SceneOptions, prng: Prng, number: number) {
@@ -107,6 +116,7 @@ export class Scene {
   }
 
   put(node: Program, key: string, value: unknown, hint = "POST /store stores its pair, and answers 200 with any JSON."): Promise<Answer> {
+    this.#lastChange = { node, sent: this.watch() };
     return this.ask(node, post("/store", JSON.stringify({ key, value })), { status: 200, json: "any" }, hint);
   }
 
@@ -116,6 +126,7 @@ export class Scene {
   }
 
   delete(node: Program, key: string, hint = "DELETE /store/key?key=… removes the key, and answers 200."): Promise<Answer> {
+    this.#lastChange = { node, sent: this.watch() };
     return this.ask(node, deletionOf(key), { status: 200 }, hint);
   }
 
@@ -139,10 +150,23 @@ export class Scene {
     for (const node of nodes) {
       if (await this.until(() => this.has(node, key, value))) continue;
       this.story.push(`${this.later}:`);
-      await this.shows(node, key, value, hint);
+      const blamesPush = hint === PUSHED || hint === DELETION_PUSHED;
+      await this.shows(node, key, value, (blamesPush ? this.#hintAfterPush(node, key, value) : undefined) ?? hint);
     }
     const names = nodes.map(({ name }) => name).toSorted();
     this.story.push(`${names.join(", ")}: ${key} is ${value === undefined ? "missing" : shortened(JSON.stringify(value))}`);
+  }
+
+  /** If the change has reached the node, the fault is not in the pushing. A deletion by dots need not name its key. */
+  #hintAfterPush(to: Program, key: string, value: unknown): string | undefined {
+    const { node: from, sent } = this.#lastChange ?? {};
+    const isDeletedDot = value === undefined && this.design === "dots";
+    const isPush = (one: Message): boolean =>
+      one.from === from && one.to === to && carriesData(one) && (isDeletedDot || mentions(one, key));
+    if (this.design === "real" || sent?.().some((one) => isPush(one) && hasSucceeded(one)) !== true) return undefined;
+    if (this.design === "dots" && from!.hasReturned && value !== undefined) return NEW_NAME;
+    const rule = isDeletedDot ? "A merge goes through all your keys, also those that the push lacks." : "Check what it does with the push.";
+    return `${to.name} has answered the push, and has not applied it. ${rule}`;
   }
 
   /** All nodes come to give one answer with status 200, which is returned. */
@@ -187,6 +211,7 @@ export class Scene {
 
   async restart(node: Program, how = { isLone: false }): Promise<void> {
     this.story.push(`${node.name} starts again.`);
+    node.hasReturned = !how.isLone;
     await this.start([node], how);
   }
 
@@ -280,6 +305,8 @@ export class Scene {
       if (tookMs > waitMs && !isAnnounced) {
         isAnnounced = true;
         this.options.notify(`${node.name} is still starting: nothing answers at port ${node.port}. Waiting up to ${limitMs / 1_000} s.`);
+        const printed = lastLinesOf(stripVTControlCharacters(node.output ?? "")).map((line) => `  ${printable(line)}`);
+        this.options.notify(["Does it listen on the port of --port=…?", ...printed].join("\n"));
       }
       await sleep(POLL_MS, undefined, { signal: stopping });
     }

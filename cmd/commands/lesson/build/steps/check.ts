@@ -4,7 +4,7 @@ import type { Design } from "../cluster.ts";
 import { fieldIn, HASH, requestText } from "../http.ts";
 import { carriesData, is, isOn, type Message } from "../network.ts";
 import type { Program } from "../program.ts";
-import { Mistake, seenText, type Scene } from "../scene.ts";
+import { DELETION_PUSHED, Mistake, PUSHED, seenText, type Scene } from "../scene.ts";
 
 export type Play = (scene: Scene) => Promise<unknown>;
 
@@ -27,9 +27,10 @@ export const STUDENTS: readonly Design[] = ["pairs", "dots"];
 /** How long a request that must not be sent is waited for. */
 export const QUIET_MS = 300;
 
-export const PUSHED = "After it has stored a write, a node sends it to every address in --peers.";
-export const DELETION_PUSHED = "Push a deletion to the peers, as you push a write.";
-export const SAME_HASH = 'GET /store/hash answers {"hash":"…"}. Equal pairs must give one hash, in any order: sort them first.';
+export { DELETION_PUSHED, PUSHED };
+export const SAME_HASH =
+  'GET /store/hash answers {"hash":"…"}. Equal pairs must give one hash, in any order: sort them first. ' +
+  "The function must give the same result in every process, as SHA-256 does and a language's own hash() may not.";
 
 /** Values and keys that a careless encoding changes or drops. */
 export function awkwardPairs(scene: Scene): [key: string, value: unknown][] {

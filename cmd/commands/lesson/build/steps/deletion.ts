@@ -24,11 +24,11 @@ export const DELETE: readonly Check[] = [
       await scene.spreads(`${plain}s`, "kept", PUSHED);
       const before = await hashAt(scene, one);
       for (const [at, [key, value]] of [[plain, "here"] as const, ...awkwardPairs(scene)].entries()) {
-        const hint = at === 0 ? undefined : "Any key can be deleted, whatever its value is. Encode it in the push.";
+        const hint = at === 0 ? undefined : "Any key can be deleted, whatever its value is: null is a value too. Read the key as GET does.";
         await scene.put(one, key, value);
         await scene.spreads(key, value, PUSHED);
         await scene.delete(scene.nodes[at]!, key, hint);
-        await scene.spreads(key, undefined, hint ?? DELETION_PUSHED);
+        await scene.spreads(key, undefined, at === 0 ? DELETION_PUSHED : "Push the deletion of any key. Encode the key in the push.");
       }
       for (const node of scene.nodes) {
         await scene.stillShows(node, `${plain}s`, "kept", "A deletion removes one key only.");

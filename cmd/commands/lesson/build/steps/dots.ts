@@ -5,7 +5,7 @@ import { carriesData, isOn, isPending, mentions, touches, type Message } from ".
 import { comparesAgain, untilCalm, untilNoticed } from "../pings.ts";
 import type { Program } from "../program.ts";
 import { randomCheck } from "../random/play.ts";
-import { Mistake, seenText, type Scene } from "../scene.ts";
+import { Mistake, NEW_NAME, seenText, type Scene } from "../scene.ts";
 import { DELETION_PUSHED, hashAt, holdRepairs, newHashAt, PUSHED, SAME_HASH, shared, STUDENTS, type Check } from "./check.ts";
 
 const ONE_RULE = "Keep both values, and choose the one to show by a rule that gives the same on every node, at every read.";
@@ -198,8 +198,7 @@ export const DOTS: readonly Check[] = [
       await scene.restart(node);
       await scene.put(node, key, "after");
       scene.heal();
-      const hint = "The node counts from 1 again, so its peers take new writes for old ones. Draw a new name for the dots at each start.";
-      await scene.spreads(key, "after", hint);
+      await scene.spreads(key, "after", NEW_NAME);
       await scene.spreads(old, "before", `A quick restart goes unnoticed. ${EVERY_PING}`);
     },
   },

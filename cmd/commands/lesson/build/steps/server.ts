@@ -37,9 +37,24 @@ export const A_SERVER: readonly Check[] = [
     goal: "Any string is a key.",
     async play(scene) {
       const stem = scene.newKey();
-      const endings = [" b", "+b", "%20b", "&key=b", "/b?#", "é😀", '"\\', "b", "B", "b ", "b".repeat(980), "b".repeat(981)];
+      const endings = [
+        " b",
+        "+b",
+        "%20b",
+        "&key=b",
+        "/b?#",
+        "é😀",
+        '"\\',
+        "b",
+        "B",
+        "b ",
+        "é".repeat(400),
+        "b".repeat(980),
+        "b".repeat(981),
+      ];
       const keys = [...endings.map((ending) => stem + ending), "7", "07", "__proto__"];
-      const hint = "A key is any string. Decode the parameter of the URL once, and do not change the key otherwise.";
+      const hint =
+        "A key is any string of up to 1,000 bytes, and so up to 3,000 characters in a URL. Decode the parameter of the URL once, and do not change the key otherwise.";
       for (const [at, key] of keys.entries()) await scene.put(lone(scene), key, at, hint);
       const lines = scene.story.splice(0);
       for (const [at, key] of keys.entries()) {
