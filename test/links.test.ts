@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join, posix } from "node:path";
 import test from "ava";
 import { ROOT as root } from "./support/launch.ts";
+import { commandBlocksOf, hazardsIn } from "./tidy/commands.ts";
 import { linksIn, pages, resolve, withoutFences } from "./tidy/pages.ts";
 import { listFiles, readText } from "./tidy/tree.ts";
 
@@ -97,3 +98,12 @@ function headingsOf(text: string): string[] {
     return count === 0 ? name : `${name}-${count}`;
   });
 }
+
+test("no command of a page has a comment or an unquoted pattern, which zsh would misread", (t) => {
+  t.deepEqual(
+    pages.flatMap((page) => commandBlocksOf(page).flatMap((block) => hazardsIn(block).map((line) => `${page}: ${line}`))),
+    [],
+  );
+  const wrong = ["npm start # three nodes", "curl a/b?c", "ls *.log", "curl [::1]:8001", 'echo "hi!you"'];
+  t.is(hazardsIn([...wrong, "curl 'a?b#c' \"*\" && [ $? = 0 ]"].join("\n")).length, wrong.length);
+});

@@ -348,12 +348,12 @@ test.serial("every command and program in the manual has run", (t) => {
 });
 
 test("commands are split at line ends outside quotes, and a block of an unknown language is reported", (t) => {
-  const page = ["```sh", "a \\", "  b   # a remark", 'c "#', 'd"   # {"x":1}', "```", "```python", "e", "```", "```text", "f", "```"];
+  const page = ["```sh", "a \\", "  b", 'c "#', 'd"', "```", "```python", "e", "```", "```text", "f", "```"];
   t.deepEqual(
     examplesIn("page", page.join("\n")).map(({ kind, text, shown }) => [kind, text, shown]),
     [
       ["command", "a \\\n  b", []],
-      ["command", 'c "#\nd"', ['{"x":1}']],
+      ["command", 'c "#\nd"', []],
       ["unknown", "e", []],
     ],
   );

@@ -37,7 +37,7 @@ export function examplesIn(page: string, markdown: string): Example[] {
   return readFences(markdown.split("\n"), undefined).flatMap(({ language, lines }): Example[] => {
     const example = { page, kind: "command", text: lines.join("\n"), input: [], shown: [] } as const;
     if (NOT_CODE.test(language)) return [];
-    if (language === "sh") return commandsIn(example.text).map((command) => ({ ...example, ...command }));
+    if (language === "sh") return commandsIn(example.text).map((text) => ({ ...example, text }));
     if (language !== "console") return [{ ...example, kind: /^[jt]s$/.test(language) ? "program" : "unknown" }];
     return example.text.split(/\n(?=\$ )/).map((part) => {
       const [first = "", ...rest] = (part.startsWith("$ ") ? part : `$ concord console --port=0 --memory\n${part}`).split("\n");
@@ -47,11 +47,9 @@ export function examplesIn(page: string, markdown: string): Example[] {
   });
 }
 
-/** A command ends at a line break or a comment that is outside quotes. */
-function commandsIn(script: string): Pick<Example, "text" | "shown">[] {
-  return [...script.matchAll(/((?:\\[^]|"[^"]*"|'[^']*'|[^\n#])*)(?:# *(.*))?/g)]
-    .map(([, text = "", comment = ""]) => ({ text: text.trim(), shown: /^(?:[{[].*|\S+)$/.test(comment) ? [comment] : [] }))
-    .filter(({ text }) => text !== "");
+/** A command ends at a line break that is outside quotes. */
+function commandsIn(script: string): string[] {
+  return Array.from(script.matchAll(/(?:\\[^]|"[^"]*"|'[^']*'|[^\n])+/g), ([text]) => text.trim()).filter((text) => text !== "");
 }
 
 /** The first page needs systemd and several machines. The second is one session, which operate.test.ts runs like a lesson. */
