@@ -12,9 +12,8 @@ import { needTool } from "../torture/tools.ts";
 
 needTool("zsh");
 
-/** `curl -sf` fails, which ends the loops that write until a node dies. */
 const RECORD_ONLY = `PATH=/nonexistent
-record() { local IFS='|'; printf '%s\\n' "$*" >>"$HOME/calls"; [ "$2" != -sf ]; }
+record() { local IFS='|'; printf '%s\\n' "$*" >>"$HOME/calls"; }
 command_not_found_handle() { record "$@"; }
 command_not_found_handler() { record "$@"; }
 kill() { record kill "$@"; }
@@ -28,6 +27,7 @@ async function callsIn(t: ExecutionContext, shell: readonly [string, ...string[]
     cwd: home,
     env: { HOME: home, PATH: process.env["PATH"] },
     timeout: PATIENCE_MS,
+    killSignal: "SIGKILL",
   });
   running.child.stdin!.end(`${RECORD_ONLY}\n${commands}\nwait\nexit 0\n`);
   await running;
@@ -39,7 +39,9 @@ const inBoth = (t: ExecutionContext, commands: string) =>
 
 for (const page of pages.filter((one) => /^(?:examples\/(?:\d\d-[^/]*\/|build-your-own\/.*)?)?README\.md$/.test(one)))
   test.serial(`${page} can be pasted`, async (t) => {
-    t.deepEqual(...(await inBoth(t, commandBlocksOf(page).join("\n"))));
+    // Some loops write until Ctrl-C.
+    const commands = commandBlocksOf(page).join("\n").replaceAll("; done | tee", "; break; done | tee");
+    t.deepEqual(...(await inBoth(t, commands)));
   });
 
 test.serial("a comment and an unquoted question mark are noticed", async (t) => {
