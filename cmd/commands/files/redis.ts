@@ -5,7 +5,7 @@
  */
 import type * as Redis from "redis";
 import type { Parsed, Report } from "../../../lib/client/formats/records.ts";
-import { fieldsOfBytes } from "../../../lib/client/formats/values.ts";
+import { recordEndOf } from "../../../lib/client/formats/values.ts";
 import { jsonOfBytes, textOfBytes } from "../../../lib/core/collections/member-json.ts";
 import { DATABASES, databasePrefix, nameOfBytes } from "../../../lib/core/data/reserved-keys.ts";
 import { installCommand } from "../../../lib/runtime/install-command.ts";
@@ -149,7 +149,7 @@ type ReadValue = (source: RedisSource, name: Buffer) => Promise<string | undefin
 const READERS: Readonly<Record<string, ReadValue>> = {
   async string({ send }, name) {
     const value = (await send("GET", name)) as Buffer | null;
-    return value === null ? undefined : fieldsOfBytes(value);
+    return value === null ? undefined : recordEndOf(value);
   },
   async hash({ send, hasFieldTtls }, name) {
     const all = inPairs((await send("HGETALL", name)) as Buffer[]);

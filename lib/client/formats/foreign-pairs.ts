@@ -2,7 +2,7 @@
 import { elementsOf, membersOf } from "../../core/json/json-parts.ts";
 import { parsePair, validateJson } from "../../core/json/json.ts";
 import { FormatError, isRecord, toImportLine, type Parsed, type Report } from "./records.ts";
-import { bytesOfBase64, fieldsOfBytes, jsonObject, tryParse } from "./values.ts";
+import { bytesOfBase64, recordEndOf, jsonObject, tryParse } from "./values.ts";
 
 /** Most pairs have none of these, and are passed on unparsed. */
 const MAY_BE_FOREIGN = /"(?:type|expiration|expiration_ttl|base64)"\s*:|"ttl"\s*:\s*(?:-|\d{10})/;
@@ -47,7 +47,7 @@ function translateBase64(members: Members): boolean {
   if (flag === "true" || flag === "false") members.delete("base64");
   if (flag !== "true") return true;
   const bytes = bytesOfBase64(tryParse(members.get("value")));
-  for (const [name, json] of (bytes && membersOf(`{${fieldsOfBytes(bytes)}`)) ?? []) members.set(name, json);
+  for (const [name, json] of (bytes && membersOf(`{${recordEndOf(bytes)}`)) ?? []) members.set(name, json);
   return bytes !== undefined;
 }
 

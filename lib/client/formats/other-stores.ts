@@ -4,7 +4,7 @@ import { membersOf } from "../../core/json/json-parts.ts";
 import { has, hasOnly, hasString, isListOf, type JsonShape } from "./json-shape.ts";
 import { checkMetadata, readObject, readParts, splitRecords, splitWrapper, type Members } from "./json-splitter.ts";
 import { FormatError, recordOf, type Parsed, type Reader, type Report, type Text } from "./records.ts";
-import { bytesOfBase64, fieldsOfBytes, jsonObject, keyOfJson, tryParse } from "./values.ts";
+import { bytesOfBase64, recordEndOf, jsonObject, keyOfJson, tryParse } from "./values.ts";
 
 /** `consul kv export` uses lower-case names, and Consul's HTTP API capitalised ones. Without flags, only the user can tell them from pairs. */
 export function isConsul({ kind, members }: JsonShape, isNamed: boolean): boolean {
@@ -25,7 +25,7 @@ export const readConsul: Reader = (text, { warn }) =>
       const bytes = bytesOfBase64(value === null ? "" : value);
       if (bytes === undefined) return { line, key, why: "the value is missing or not base64" };
       if (Number(get("Flags") ?? 0) !== 0) warn("Consul flags were not imported");
-      return { line, key, fields: fieldsOfBytes(bytes) };
+      return { line, key, fields: recordEndOf(bytes) };
     }),
   );
 
@@ -66,7 +66,7 @@ function parseEtcdKey(members: Members, line: number, { warn }: Report): Parsed 
   if (key === undefined || value === undefined) return { line, why: "the key or the value is not base64" };
   if (!isUtf8(key)) return { line, key: key.toString("latin1"), why: "the key is not UTF-8 text" };
   if (!/^"?0?"?$/.test(members.get("lease") ?? "")) warn("keys with an etcd lease will not expire, because the file lacks the lease's end");
-  return { line, key: key.toString("utf8"), fields: fieldsOfBytes(value) };
+  return { line, key: key.toString("utf8"), fields: recordEndOf(value) };
 }
 
 /** What surrounds the documents in a dump, a view, a query result and a bulk request. */

@@ -5,17 +5,20 @@ import { validateJson } from "../../core/json/json.ts";
 const TEXT = "text/plain; charset=utf-8";
 const BYTES = "application/octet-stream";
 
-/** Keeps every byte: JSON is stored as JSON, other text as text, and the rest as binary. */
-export function fieldsOfBytes(bytes: Buffer): string {
-  if (!isUtf8(bytes) || bytes.includes(0)) return base64Fields(bytes, BYTES);
+/**
+ * The end of a record's JSON text, such as `"value":1}`. The caller puts the opening brace and the key before it, so a large value is never
+ * parsed again. Keeps every byte: JSON is stored as JSON, other text as text, and the rest as binary.
+ */
+export function recordEndOf(bytes: Buffer): string {
+  if (!isUtf8(bytes) || bytes.includes(0)) return base64RecordEnd(bytes, BYTES);
   const text = bytes.toString("utf8");
   // A JSON string would be shown without its quotes, so it is stored as text.
   const checked = text.startsWith('"') ? undefined : validateJson(text);
-  if (checked?.ok === true) return checked.text === text ? `"value":${text}}` : base64Fields(bytes, "application/json");
+  if (checked?.ok === true) return checked.text === text ? `"value":${text}}` : base64RecordEnd(bytes, "application/json");
   return `"value":${JSON.stringify(text)},"contentType":"${TEXT}"}`;
 }
 
-function base64Fields(bytes: Buffer, contentType: string): string {
+function base64RecordEnd(bytes: Buffer, contentType: string): string {
   return `"value":"${bytes.toString("base64")}","contentType":"${contentType}","encoding":"base64"}`;
 }
 

@@ -220,7 +220,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       timer = setInterval(tick, TICK_MS).unref();
       if (!deps.hasBridge) return;
       bridge = new Bridge({
-        ...{ kv: deps.kv, confirmed: deps.confirmed, held: new LocalValues(deps), waiting, nowMs },
+        ...{ kv: deps.kv, confirmed: deps.confirmed, localValues: new LocalValues(deps), waiting, nowMs },
         isActiveBridge: () => (isActiveBridge() === false || !deps.isFilling() ? isActiveBridge() : undefined),
         received: openReceivedVersions(deps.folder, (problem) =>
           log.write("warn", `cannot save the versions received on ${topic}: ${problem}`),

@@ -24,7 +24,7 @@ export interface RawReader {
 
 /** Throws unless the key, which was not found, is really absent. */
 export function checkMiss(reader: RawReader, key: StorageKey): void {
-  for (const next of [keyBeyond(reader, key, true, false), keyBeyond(reader, key, false, false)]) {
+  for (const next of [true, false].map((isBack) => keyBeyond(reader, key, { isBack, isStored: false }))) {
     const record = next !== undefined && differInOneByte(key, next) ? reader.get(next) : undefined;
     // A record whose key is damaged still has the checksum of its true key.
     if (record !== undefined && valueIn(key, record) !== undefined) throw new DamagedRecordError(key);
@@ -35,13 +35,17 @@ export function checkMiss(reader: RawReader, key: StorageKey): void {
 export function checkRange(reader: RawReader, bound: StorageKey, isBack: boolean, rows: readonly Row[], isCut: boolean): void {
   const start = bound || SMALLEST_KEY;
   const isStored = reader.get(start) !== undefined;
-  keyBeyond(reader, start, !isBack, isStored);
+  keyBeyond(reader, start, { isBack: !isBack, isStored });
   if (!rows.every(({ key }) => (isBack ? key < start : key >= start) && reader.get(key) !== undefined)) throw outOfOrder();
-  if (!isCut) keyBeyond(reader, rows.at(-1)?.key ?? start, isBack, rows.length > 0 || isStored);
+  if (!isCut) keyBeyond(reader, rows.at(-1)?.key ?? start, { isBack, isStored: rows.length > 0 || isStored });
 }
 
 /** The next key in one direction. Throws if the keys there are out of order, or contradict `isStored`. */
-function keyBeyond(reader: RawReader, start: StorageKey, isBack: boolean, isStored: boolean): StorageKey | undefined {
+function keyBeyond(
+  reader: RawReader,
+  start: StorageKey,
+  { isBack, isStored }: Readonly<Record<"isBack" | "isStored", boolean>>,
+): StorageKey | undefined {
   const isBeyond = (key: StorageKey, other: StorageKey): boolean => (isBack ? key < other : key > other);
   const found = [...reader.keys(start, isBack, isStored ? 3 : 2)];
   const keys = isStored ? found : [start, ...found];

@@ -24,7 +24,7 @@ import type { PendingKeys } from "./pending-keys.ts";
 
 export interface BridgeDeps {
   readonly kv: Pick<Kv, "watch" | "write" | "list">;
-  readonly held: LocalValues;
+  readonly localValues: LocalValues;
   readonly received: ReceivedVersions;
   readonly waiting: PendingKeys;
   /** Whether the connections are up. The broker may deliver queued messages before they are. */
@@ -225,16 +225,16 @@ export class Bridge {
   }
 
   async #write({ key, version, text, replaced }: Arrival): Promise<void> {
-    const { received, held, kv, nowMs } = this.#deps;
+    const { received, localValues, kv, nowMs } = this.#deps;
     for (;;) {
-      const local = held.of(key);
+      const local = localValues.of(key);
       const values = local.held;
       if (values.length === 1 && values[0]!.text === text) return;
       const seen = values.filter((value) => value.text === text || hasSeen(version.clock, value, replaced, received.of(key)));
       const writtenMs = Math.min(Number(version.writtenNs / NS_PER_MS), nowMs());
       try {
         await kv.write([
-          { key, value: Buffer.from(version.valueText, "utf8"), validated: true, token: held.tokenOf(key, local, seen), writtenMs },
+          { key, value: Buffer.from(version.valueText, "utf8"), validated: true, token: localValues.tokenOf(key, local, seen), writtenMs },
         ]);
         this.counts.taken++;
         return;
@@ -290,10 +290,11 @@ export class Bridge {
 
   /** `sizes` tracks the messages in flight, by key. */
   async #publish(key: string, sizes: Map<string, number>): Promise<void> {
-    const held = this.#localKey(key);
-    if (held?.isTooLarge === true) return this.#reject(`${JSON.stringify(key)} is not published: the collection is over twice --max-value`);
+    const local = this.#localKey(key);
+    if (local?.isTooLarge === true)
+      return this.#reject(`${JSON.stringify(key)} is not published: the collection is over twice --max-value`);
     const nowNs = this.#nowNs;
-    const outgoing = held && outgoingVersionOf(held, this.#deps.received.of(key), nowNs > this.#latestNs ? nowNs : this.#latestNs + 1n);
+    const outgoing = local && outgoingVersionOf(local, this.#deps.received.of(key), nowNs > this.#latestNs ? nowNs : this.#latestNs + 1n);
     if (outgoing === undefined) return;
     const { text, clock, writtenNs } = outgoing;
     const message = writeEntry({ key, versions: [{ valueText: JSON.stringify(text), clock, writtenNs, writer: OWN_NAME }] });
@@ -313,7 +314,7 @@ export class Bridge {
   /** Undefined if the entry is corrupt. Repairing it triggers another change event. */
   #localKey(key: string): LocalKey | undefined {
     try {
-      return this.#deps.held.of(key);
+      return this.#deps.localValues.of(key);
     } catch {
       return undefined;
     }

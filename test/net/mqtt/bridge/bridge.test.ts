@@ -95,7 +95,7 @@ async function createWorld(aheadMs: number, afterWrite?: () => Promise<void>, is
   const bridge = new Bridge({
     kv: { ...node.kv, write: (...args) => node.kv.write(...args).finally(afterWrite) },
     ...{ received: new ReceivedVersions([], () => undefined), waiting: new PendingKeys(undefined, 0), nowMs },
-    held: new LocalValues({
+    localValues: new LocalValues({
       kv: node.kv,
       collectionBytesMax: Infinity,
       storage,
