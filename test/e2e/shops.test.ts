@@ -10,6 +10,7 @@ import { backup } from "../../cmd/commands/backup.ts";
 import { doctor } from "../../cmd/commands/doctor.ts";
 import { forget } from "../../cmd/commands/members.ts";
 import { restore } from "../../cmd/commands/restore.ts";
+import { readRestoredMembers } from "../../lib/storage/backup/members.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { NEWEST, releasedProgram } from "../released/releases.ts";
 import { testWithSmallDisk, withSmallDisk } from "../support/conditions.ts";
@@ -292,6 +293,22 @@ test.serial(
     await waitFor("the carts to be freed", async () => (await sizeOf(hub)) === 0, { nodes: [hub] });
   },
 );
+
+test.serial("the backup of a stopped hub's folder names the same members as that of the running hub", async (t) => {
+  const { hubs, home, shop } = await openStar(t, 1);
+  const [hub, spoke] = [hubs[0]!, await (await shop("shop1")).start()];
+  await allAlive([hub, spoke]);
+  await createCarts(hub);
+  await sameHash([hub, spoke]);
+  const membersBy = async (flag: string, name: string) => {
+    t.like(await runCommand(backup, [join(home, `${name}.backup`), flag]), { exitCode: 0 });
+    t.like(await runCommand(restore, [join(home, `${name}.backup`), `--data=${join(home, name)}`]), { exitCode: 0 });
+    return readRestoredMembers(join(home, name));
+  };
+  const running = await membersBy(`--node=${hub.url}`, "running");
+  await stop([hub]);
+  t.deepEqual([await membersBy(`--data=${hub.options.folder}`, "stopped"), running.map(({ name }) => name)], [running, ["hub1", "shop1"]]);
+});
 
 test.serial("the newest release restores a backup that names members", async (t) => {
   const { hubs, home } = await openStar(t, 1);

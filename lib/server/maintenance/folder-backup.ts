@@ -3,16 +3,20 @@ import { mkdtemp, readFile, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { DEFAULT_DIGEST_KEY } from "../../core/data/digest.ts";
+import { formatIncarnation } from "../../core/data/dot.ts";
 import { UNCHECKED } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { hasHistoryRows } from "../../core/history/leave-history.ts";
 import { isPartitioned } from "../../core/partitions/detect.ts";
 import { openStore } from "../../core/store/store-open.ts";
+import type { BackedUpMember } from "../../core/wire/member-gossip.ts";
 import { createSystemRandom } from "../../runtime/random.ts";
 import { backupOf } from "../../storage/backup/backup.ts";
+import { readRestoredMembers } from "../../storage/backup/members.ts";
 import { withCopies } from "../../storage/backup/online-copy.ts";
 import { rescueFolder } from "../../storage/backup/rescue.ts";
 import { openLmdbStorage } from "../../storage/lmdb/lmdb.ts";
+import { readNodeId } from "../../storage/node-id.ts";
 import { readAgreedFolder } from "../agreed/folder.ts";
 import { readMembersFile } from "../members-file.ts";
 import { stampOf } from "../open-data.ts";
@@ -39,13 +43,22 @@ export async function* backupOfFolder(from: string, stopping: AbortSignal): Asyn
       const warning = [...warnings, ...(await gapsIn(from))].join("; ") || undefined;
       // The data is as old as its last write.
       const nowMs = Math.min(stampOf(storage) || Infinity, Date.now());
-      yield* backupOf({ storage, name, nowMs, warning, stopping, heal: () => Promise.resolve() });
+      const members = await membersOf(folder);
+      yield* backupOf({ storage, name, nowMs, warning, members: () => members, stopping, heal: () => Promise.resolve() });
     } finally {
       await storage.close();
     }
   } finally {
     await rm(home, { recursive: true, force: true });
   }
+}
+
+/** The folder's own node is among them only if its name is known, because nothing else would end the wait for it. */
+async function membersOf(folder: string): Promise<BackedUpMember[]> {
+  const saved = readMembersFile(folder);
+  const others = saved?.members.filter(({ belongs }) => belongs === "here") ?? readRestoredMembers(folder);
+  const own = saved?.name === undefined ? [] : [{ id: await readNodeId(folder, createSystemRandom()), name: saved.name }];
+  return [...own, ...others].map(({ id, name }) => ({ id: formatIncarnation(id), name }));
 }
 
 /** A running node would refuse the backup instead, but this folder may be the last copy. */
