@@ -89,7 +89,8 @@ export function memberIn(type: CollectionType, id: string, siblings: Siblings, n
   }
   const json = shown.contentType === "" ? textOf(shown) : undefined;
   const value = type === "set" ? NO_BYTES : json === undefined ? bufferOf(shown.value) : bytesOfJson(json);
-  return { id, name, value, score: 0, expiresAtMs: shown.latest.expiresAtMs, json, origin };
+  const member = { id, name, value, score: 0, expiresAtMs: shown.latest.expiresAtMs, json, origin };
+  return additions.length > 1 && additions.some(({ expiresAtMs }) => expiresAtMs !== 0) ? { ...member, mayChange: true } : member;
 }
 
 /** The concurrent values of a stream's head, or of a group's position, as one. Of any other member the latest counts. */

@@ -15,6 +15,8 @@ export interface Held extends CollectionMember {
   readonly id: string;
   /** The writes that added the member, the time of the latest, and its place in a whole value. Unknown for members that are not stored here. */
   readonly origin?: { readonly dots: readonly Dot[]; readonly stamp: Stamp; readonly position?: number } | undefined;
+  /** One of a field's concurrent values has a TTL, so the field may change without a write. */
+  readonly mayChange?: boolean;
 }
 
 export type Order = "name" | "score";

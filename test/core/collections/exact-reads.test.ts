@@ -10,6 +10,7 @@ import { ROOT } from "../../support/launch.ts";
 import { longTest } from "../../support/long.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { countInSmallSteps } from "../../support/small-steps.ts";
+import { CommandNodes } from "./command-nodes.ts";
 import { checkOutdatedView, checkPagesAfterScrub, READ_LAW } from "./read-laws.ts";
 import { change, push, startNodes } from "./support.ts";
 
@@ -34,6 +35,17 @@ test.serial("a page with one member that is too large to keep is read whole", as
         .join(),
       `1,1,${KEPT_BYTES_MAX},1,1`,
     );
+});
+
+test.serial("a field shows its other value once a concurrent one has expired, also in a page that is read again", async (t) => {
+  const nodes = await CommandNodes.create(2);
+  await nodes.run(0, "HSET k a 1 b 1 f lasting");
+  await nodes.run(1, "HSETEX k PX 1000 FIELDS 1 f brief");
+  await nodes.converge();
+  const read = async () => String(await nodes.run(0, "HVALS k"));
+  for (let round = 0; round < 3; round++) t.is(await read(), "1,1,brief");
+  nodes.clock.advance(2_000);
+  t.is(await read(), "1,1,lasting");
 });
 
 test.serial("kept pages own their bytes, and hold at most 32 MiB", (t) => {

@@ -78,7 +78,8 @@ function pageOf(walk: Iterable<Held>, wanted: number): KeptPage {
   const members: Held[] = [];
   let bytes = 0;
   for (const member of walk) {
-    if (bytes + bytesOf(member) > KEPT_BYTES_MAX) return { members: withOwnBytes(members, bytes), isLast: false };
+    if (member.mayChange === true || bytes + bytesOf(member) > KEPT_BYTES_MAX)
+      return { members: withOwnBytes(members, bytes), isLast: false };
     bytes += bytesOf(member);
     if (members.push(member) === wanted) break;
   }
