@@ -97,12 +97,7 @@ export async function startOn(
     const id = options.folder === undefined ? undefined : await readNodeId(options.folder, random);
     const storeOptions = { name, digestKey: DEFAULT_DIGEST_KEY, random, recentDeletionsMax: RECENT_DELETIONS_MAX, policies, stopwatch };
     const data = await openData(
-      {
-        storage,
-        disk,
-        log,
-        storeOptions: { ...storeOptions, skipsScrub: frozenMs !== undefined, ...(await voters?.storeOptions(storage)) },
-      },
+      { storage, disk, log, storeOptions: { ...storeOptions, ...(await voters?.storeOptions(storage)) } },
       options,
     );
     const primary = options.primary || voters !== undefined;

@@ -170,7 +170,7 @@ test("a stopped node's folder is backed up without a change, and a running node'
   t.regex((await runCommand(restore, [file, "--dry-run"])).stdout, /is intact, with 3 keys\n$/);
   await runCommand(restore, [file, `--data=${join(home, "new")}`]);
   t.is((await startTestNode(t, { folder: join(home, "new") })).kv.hash(), hash);
-  // The expiry index depends on the node's name, so a scrub under the folder's name would rewrite it.
+  // The expiry index depends on the node's name, but a scrub under the folder's name must not add rows to it.
   await cp(folder, join(home, "moved"), { recursive: true });
   await runCommand(backup, [`${file}2`, `--data=${join(home, "moved")}`]);
   const rowsIn = async (one: string) => /"rows":(\d+)/.exec((await runCommand(restore, [one, `--data=${one}.data`, "--json"])).stdout)![1];

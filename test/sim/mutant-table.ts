@@ -70,7 +70,7 @@ const durability: readonly Mutant[] = [
   {
     name: "lost entries are not detected, and the context still covers them",
     file: "lib/core/store/store-open.ts",
-    find: "const finding = isRescued ? new Scrub(store).runToEnd() : scrubIfSmall(store);",
+    find: "const finding = scrubAtOpen(store, isRescued);",
     replace: "const finding = undefined;",
   },
 ];

@@ -85,7 +85,7 @@ export class Scrubber {
     // Retry only once. A disk that keeps losing records during a scrub has failed.
     if (step.finding.kind !== "sound" && step.finding.isDoubtful && !running.isSecondPass) {
       running.isSecondPass = true;
-      running.scrub = new Scrub(this.#store);
+      running.scrub = new Scrub(this.#store, { movesRows: true });
       return [];
     }
     if (step.finding.kind === "broken") {
@@ -115,7 +115,7 @@ export class Scrubber {
 
   #begin(reason: ScrubReason, now: Now): number {
     this.#number++;
-    const scrub = new Scrub(this.#store);
+    const scrub = new Scrub(this.#store, { movesRows: true });
     const healedBefore = this.#store.quarantine.healed;
     this.#running = {
       number: this.#number,

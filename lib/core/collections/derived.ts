@@ -9,7 +9,7 @@ import type { StorageKey } from "../ports.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { hasRows, readPastDamage, valueAt } from "../rows/walk.ts";
 import type { Arrival } from "../store/arrival.ts";
-import { SWEEP_FOREIGN_AFTER_MS } from "../store/expiry.ts";
+import { findRow, SWEEP_FOREIGN_AFTER_MS } from "../store/expiry.ts";
 import { deadlineIn } from "./deadline.ts";
 import { additionsIn, intentKey, memberIn, placeOf, type Place } from "./entries.ts";
 import { LateRecords } from "./groups/late.ts";
@@ -353,7 +353,7 @@ export class DerivedRows {
 
   #dueRow(key: EntryKey, { deadline }: Summary): StorageKey | undefined {
     if (deadline === undefined || deadline.expiresAtMs === 0) return undefined;
-    return DUE + scoreChars(deadline.expiresAtMs + (deadline.writer === this.#ownName ? 0 : SWEEP_FOREIGN_AFTER_MS)) + key;
+    return dueAt(key, deadline.expiresAtMs + (deadline.writer === this.#ownName ? 0 : SWEEP_FOREIGN_AFTER_MS));
   }
 
   /** A summary that the caller may change. */
@@ -373,12 +373,18 @@ export class DerivedRows {
     const summary = isDamaged ? this.summarise(key) : (found ?? emptySummary());
     const oldShape = shapeOf(summary);
     const oldDue = this.#dueRow(key, summary);
+    const oldMs = summary.deadline?.expiresAtMs ?? 0;
     if (!isDamaged) change(summary);
     this.#unwritten.set(key, isEmptySummary(summary) ? undefined : summary);
     this.#unshared.add(key);
     const due = this.#dueRow(key, summary);
-    if (oldDue !== undefined && oldDue !== due) this.overlay.set(oldDue, undefined);
-    if (due !== undefined && (oldDue !== due || isDamaged)) this.overlay.set(due, PRESENT);
+    // The old row may lie where another name of this node has put it, so equal keys do not show that it can stay.
+    const isMoved = oldDue !== due || oldMs !== (summary.deadline?.expiresAtMs ?? 0);
+    if (oldDue !== undefined && isMoved) {
+      const stored = findRow(this.overlay, oldDue, (delayMs) => dueAt(key, oldMs + delayMs));
+      this.overlay.set(stored, undefined);
+    }
+    if (due !== undefined && (isMoved || isDamaged)) this.overlay.set(due, PRESENT);
     if (isDamaged) this.#setFlags(key, summary);
     else if (oldShape !== shapeOf(summary)) this.#setFlags(key, summary, oldShape);
   }
@@ -397,6 +403,10 @@ export class DerivedRows {
       if (kind === MIXED) this.mixed = Math.max(0, this.mixed + (isWanted ? 1 : -1));
     }
   }
+}
+
+function dueAt(key: EntryKey, ms: number): StorageKey {
+  return DUE + scoreChars(ms) + key;
 }
 
 /** All that the flags take from a summary: its number of types, unless it counts no entry at all. */

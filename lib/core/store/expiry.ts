@@ -12,6 +12,7 @@ import type { Sibling } from "../data/entry.ts";
 import { dotAtEnd, EXPIRY, expiryAfter, expiryAt, keyOfRow, type EntryKey } from "../data/layout.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import type { StorageKey, StoragePage, StorageReader } from "../ports.ts";
+import { valueAt } from "../rows/walk.ts";
 
 /**
  * Delay before a node removes expired values that another node wrote. The writer removes them immediately, because its own clock set the
@@ -27,6 +28,19 @@ export function sweepAt(sibling: Sibling, ownName: string): StorageKey {
   const expirySetBy = sibling.touched?.by ?? sibling.writer;
   const delayMs = expirySetBy === ownName ? 0 : SWEEP_FOREIGN_AFTER_MS;
   return expiryAt(sibling.expiresAtMs + delayMs, dotKey(sibling.dot.incarnation, sibling.dot.counter));
+}
+
+/** Where a value's row is stored. If the folder was written under another name, that may be the other of its two possible places. */
+export function storedSweepAt(reader: StorageReader, sibling: Sibling, ownName: string): StorageKey {
+  const dot = dotKey(sibling.dot.incarnation, sibling.dot.counter);
+  return findRow(reader, sweepAt(sibling, ownName), (delayMs) => expiryAt(sibling.expiresAtMs + delayMs, dot));
+}
+
+/** Returns `expected`, unless the row exists only with the other delay. */
+export function findRow(reader: StorageReader, expected: StorageKey, rowAt: (delayMs: number) => StorageKey): StorageKey {
+  if (valueAt(reader, expected) !== undefined) return expected;
+  const other = rowAt(rowAt(0) === expected ? SWEEP_FOREIGN_AFTER_MS : 0);
+  return valueAt(reader, other) === undefined ? expected : other;
 }
 
 /**

@@ -6,7 +6,7 @@ import { decodeSiblings, encodeSiblings, NO_RECORD } from "../data/codec.ts";
 import type { Hash128 } from "../data/digest.ts";
 import { includesDot, type Dot } from "../data/dot.ts";
 import { holds, type Sibling, type Siblings } from "../data/entry.ts";
-import { DueSiblings, sweepAt } from "./expiry.ts";
+import { DueSiblings, storedSweepAt, sweepAt } from "./expiry.ts";
 import { entryAt, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
 import { FILTER_WORDS, NewKeys } from "./new-keys.ts";
 import type { Overlay } from "../rows/overlay.ts";
@@ -117,7 +117,8 @@ export class LiveSet {
     else this.#tally.subtract(dot, digest);
     const row = live ? key : undefined;
     this.#overlay.set(indexAt(dot.incarnation, dot.counter), row);
-    if (expiresAtMs !== 0) this.#overlay.set(sweepAt(sibling, this.#ownName), row);
+    if (expiresAtMs !== 0 && live) this.#overlay.set(sweepAt(sibling, this.#ownName), key);
+    if (expiresAtMs !== 0 && !live) this.#overlay.set(storedSweepAt(this.#overlay, sibling, this.#ownName), undefined);
     for (const listener of this.#dotListeners) listener(dot, live, key);
     for (const listener of this.#siblingListeners) listener(dot, live, key, () => sibling);
   }

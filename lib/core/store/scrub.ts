@@ -11,7 +11,7 @@ import { decodeSiblings } from "../data/codec.ts";
 import { contentHash, Digest, DotHasher } from "../data/digest.ts";
 import { dotKey, dotOfKey, includesDot, type Dot, type DotKey } from "../data/dot.ts";
 import { dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
-import { sweepAt } from "./expiry.ts";
+import { storedSweepAt, sweepAt } from "./expiry.ts";
 import {
   prefixEnd,
   CONTEXT,
@@ -58,7 +58,10 @@ export class Scrub {
   /** What has been read so far. */
   records = 0;
   bytes = 0;
+  /** Whether a row of the expiry index lies where another name of this node has put it. That is no damage. */
+  hasMisplacedRows = false;
   readonly #store: Store;
+  #movesRows: boolean;
   readonly #evidence: ScrubEvidence;
   readonly #hasher: DotHasher;
   readonly #segments: Segment[];
@@ -72,8 +75,10 @@ export class Scrub {
   #keysBefore: number | undefined;
   readonly #stopListening: () => void;
 
-  constructor(store: Store) {
+  /** `movesRows`: misplaced rows are moved, so the caller must write the store's changes between the steps. */
+  constructor(store: Store, { movesRows = false } = {}) {
     this.#store = store;
+    this.#movesRows = movesRows;
     const { digestKey } = store.options;
     this.#hasher = new DotHasher(digestKey);
     this.#evidence = {
@@ -175,17 +180,28 @@ export class Scrub {
   }
 
   #visitSibling(key: EntryKey, sibling: Sibling): void {
-    const { store, unindexed, unswept, tally } = this.#evidence;
+    const { store, unindexed, tally } = this.#evidence;
     const { incarnation, counter } = sibling.dot;
     if (!store.context.has(sibling.dot)) this.#evidence.problem ??= `the context does not know a live dot of "${keyFromBytes(key)}"`;
     const row = valueAt(store.reader, indexAt(incarnation, counter));
     if (row === undefined || row === "damaged" || keyOfRow(row) !== key)
       unindexed.set(dotKey(incarnation, counter), { dot: sibling.dot, key });
-    if (sibling.expiresAtMs !== 0) {
-      const at = sweepAt(sibling, store.options.name);
-      if (!isRow(store.reader, at)) unswept.set(dotKey(incarnation, counter), { at, key });
-    }
+    if (sibling.expiresAtMs !== 0) this.#visitExpiry(key, sibling);
     tally.add(sibling.dot, sibling.digest);
+  }
+
+  #visitExpiry(key: EntryKey, sibling: Sibling): void {
+    const { store, unswept } = this.#evidence;
+    const expected = sweepAt(sibling, store.options.name);
+    if (isRow(store.reader, expected)) return;
+    const at = storedSweepAt(store.reader, sibling, store.options.name);
+    if (!isRow(store.reader, at)) {
+      unswept.set(dotKey(sibling.dot.incarnation, sibling.dot.counter), { at, key });
+      return;
+    }
+    this.hasMisplacedRows = true;
+    // Versions up to 0.10.0 take a misplaced row for a missing one.
+    this.#movesRows &&= store.moveExpiryRow(key, at, expected);
   }
 
   #countIndex(dot: Dot, sign: 1 | -1): void {

@@ -108,7 +108,7 @@ async function load(storage: Storage, options: StoreOptions, isRescued: boolean)
     const store = new Store(storage, options, meta, loadContext(storage));
     // Version 0.1.0 did not count removed dots, so initialise the count from the context.
     if (meta.gone === undefined) store.tally.gone = store.context.dotCount() - meta.count;
-    const finding = isRescued ? new Scrub(store).runToEnd() : scrubIfSmall(store);
+    const finding = scrubAtOpen(store, isRescued);
     if (finding?.kind === "broken") return { problem: finding.problem };
     if (finding?.kind === "damaged") store.applyFix(finding.fix);
     const unaccounted = store.tally.unaccounted(store.context);
@@ -125,12 +125,11 @@ async function load(storage: Storage, options: StoreOptions, isRescued: boolean)
   }
 }
 
-function scrubIfSmall(store: Store): ScrubFinding | undefined {
-  const { budget, skipsScrub } = store.options;
-  if (skipsScrub === true) return undefined;
-  const hasFewValues = store.count <= shareOf(budget, SCRUB_AT_OPEN_MAX);
-  const finding = hasFewValues ? new Scrub(store).runWithin(shareOf(budget, SCRUB_AT_OPEN_BYTES_MAX)) : undefined;
-  store.wasOpenedUnchecked = finding === undefined;
+function scrubAtOpen(store: Store, isRescued: boolean): ScrubFinding | undefined {
+  const { budget } = store.options;
+  const scrub = isRescued || store.count <= shareOf(budget, SCRUB_AT_OPEN_MAX) ? new Scrub(store) : undefined;
+  const finding = scrub?.runWithin(isRescued ? Infinity : shareOf(budget, SCRUB_AT_OPEN_BYTES_MAX));
+  store.wasOpenedUnchecked = finding === undefined || scrub?.hasMisplacedRows === true;
   return finding;
 }
 

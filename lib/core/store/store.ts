@@ -41,7 +41,7 @@ import { DamagedRecordError } from "../rows/damaged.ts";
 import { KEPT_BYTES, Overlay } from "../rows/overlay.ts";
 import { RecentDeletions } from "./recent.ts";
 import type { RecentRemovals } from "./removals.ts";
-import type { StorageBatch, StorageReader, Random } from "../ports.ts";
+import type { StorageBatch, StorageKey, StorageReader, Random } from "../ports.ts";
 import { Tally, type Totals } from "../data/tally.ts";
 import { ContextHash } from "../data/context-hash.ts";
 import type { Slice, Stopwatch } from "../pace.ts";
@@ -70,7 +70,7 @@ export class Store {
   readonly rotations = new RotationGuard();
   /** How many scrubs have found lost writes since the store was opened. */
   losses = 0;
-  /** It was too large for a scrub while it opened, and needs one in the background. */
+  /** It needs a scrub in the background: it was too large for one while it opened, or has expiry rows to move. */
   wasOpenedUnchecked = false;
   /** Undefined until `keepHistory` is called. */
   history: History | undefined;
@@ -375,6 +375,15 @@ export class Store {
     return changes;
   }
 
+  /** Returns false if the disk needs its space for deletions. The row works in either place. */
+  moveExpiryRow(key: EntryKey, from: StorageKey, to: StorageKey): boolean {
+    if (!this.#overlay.hasSpace(to.length + key.length)) return false;
+    this.#overlay.set(from, undefined);
+    this.#overlay.set(to, key);
+    this.#touch();
+    return true;
+  }
+
   /** Makes the next write use a new incarnation, because the current one may no longer be unique. */
   rotateIncarnation(): void {
     this.#dots.rotate();
@@ -473,8 +482,6 @@ function expiredIn(before: Siblings, after: Siblings, nowMs: number): readonly D
 }
 
 export interface StoreOptions {
-  /** For a verified backup that is only read. Under another name than its writer's, a scrub would miss every row of the expiry index. */
-  readonly skipsScrub?: boolean;
   /** This node's name. It is stored with each value and breaks ties between equal timestamps. */
   readonly name: string;
   readonly digestKey: DigestKey;

@@ -3,7 +3,6 @@ import { mkdtemp, readFile, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { DEFAULT_DIGEST_KEY } from "../../core/data/digest.ts";
-import { UNCHECKED } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { hasHistoryRows } from "../../core/history/leave-history.ts";
 import { isPartitioned } from "../../core/partitions/detect.ts";
@@ -26,16 +25,15 @@ export async function* backupOfFolder(from: string, stopping: AbortSignal): Asyn
   const home = await mkdtemp(join(tmpdir(), "concord-backup-"));
   try {
     const folder = join(home, "data");
-    const { warnings } = await rescueFolder({ from, folder, stopping, mayBeIntact: true });
+    const { warnings } = await rescueFolder({ from, folder, stopping });
     const storage = withCopies(await openLmdbStorage({ folder }));
     try {
       if (isPartitioned(storage))
         throw new ConcordError("invalid", `${from} holds one node's share of a ring: back up a running node, which fetches all partitions`);
       const name = basename(resolve(from));
       const history = hasHistoryRows(storage) ? "keep" : undefined;
-      const options = { name, digestKey: DEFAULT_DIGEST_KEY, random: createSystemRandom(), recentDeletionsMax: 0, history } as const;
-      // After damage, this marks the keys that the disk has lost.
-      if (storage.get(UNCHECKED) !== undefined) await openStore(storage, options);
+      // This checks the rescued rows, and marks the keys that the disk has lost.
+      await openStore(storage, { name, digestKey: DEFAULT_DIGEST_KEY, random: createSystemRandom(), recentDeletionsMax: 0, history });
       const warning = [...warnings, ...(await gapsIn(from))].join("; ") || undefined;
       // The data is as old as its last write.
       const nowMs = Math.min(stampOf(storage) || Infinity, Date.now());

@@ -46,8 +46,6 @@ export interface RescueOptions {
   readonly folder: string;
   /** Aborting it ends the rescue with the signal's reason. */
   readonly stopping: AbortSignal;
-  /** If nothing is damaged, the new folder is a plain copy: its values are not counted, and it needs no scrub. */
-  readonly mayBeIntact?: boolean;
   /** Called with the number of rows that this pass has read. */
   readonly onProgress?: (pass: "copying" | "checking", rows: number, total?: number) => void;
 }
@@ -86,8 +84,7 @@ export async function rescueFolder(options: RescueOptions): Promise<Rescued> {
     storage.searches.areChecked = () => false;
     try {
       if (!(await replayWal(from, storage))) rescued.warnings.add(UNLOGGED);
-      const isCopy = options.mayBeIntact === true && isWhole && rescued.warnings.size === 0;
-      for (const store of isCopy ? [] : storesIn(storage)) await reviewStore(store, isWhole, rescued, options);
+      for (const store of storesIn(storage)) await reviewStore(store, isWhole, rescued, options);
       await setFeatures(unfinished, { hasChunkRows: holdsChunkRows(storage) });
     } finally {
       await storage.close();
