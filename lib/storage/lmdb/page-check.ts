@@ -8,9 +8,10 @@
  *
  * It knows the format of lmdb-js 3 (data version 2), and skips other versions.
  */
-import { readSync } from "node:fs";
+import { closeSync, fstatSync, openSync, readSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { nextRound } from "../next-round.ts";
+import { MAP_BYTES } from "./probe-child.ts";
 
 export const HEADER_BYTES = 24;
 export const NODE_BYTES = 8;
@@ -41,6 +42,22 @@ export async function checkPages(path: string, withinMs: number): Promise<string
     throw error;
   } finally {
     await file.close();
+  }
+}
+
+/** Whether a meta page is unreadable, or claims far more pages than the file has. False for an unknown layout. */
+export function hasDamagedMeta(path: string): boolean {
+  const file = openSync(path, "r");
+  try {
+    if (readAt(file, 24, 4).readUInt32LE() !== META_MAGIC) return false;
+    const meta = readMeta(file);
+    // The last pages of an intact file may be free and never written.
+    return meta === undefined || meta.lastPage * meta.pageBytes > fstatSync(file).size + MAP_BYTES;
+  } catch (error) {
+    if (error instanceof BrokenPage) return true;
+    throw error;
+  } finally {
+    closeSync(file);
   }
 }
 

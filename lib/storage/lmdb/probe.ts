@@ -12,10 +12,11 @@
  * in a clear error.
  */
 import { readFile, rm, stat, writeFile } from "node:fs/promises";
+import { constants } from "node:os";
 import { join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
 import { damagedStore, lockedFolder, storageError } from "../failure.ts";
-import { checkPages } from "./page-check.ts";
+import { checkPages, hasDamagedMeta } from "./page-check.ts";
 import { readInChild, type Ending } from "./probe-child.ts";
 
 export const DATA_FILE = "data.mdb";
@@ -44,6 +45,9 @@ export async function probe(folder: string, fresh: boolean): Promise<void> {
   const readMs = begun < STARTS_MAX ? READ_MS : GIVE_UP_MS;
   const ending = await readInChild(folder, readMs, GIVE_UP_MS);
   const finding = findingOf(folder, ending);
+  // LMDB maps as many pages as the newer meta page claims, and does not validate the second one.
+  if (finding.code === constants.errno.ENOMEM && hasDamagedMeta(join(folder, DATA_FILE)))
+    throw damagedStore(folder, "a meta page is invalid");
   if (finding.message !== undefined) throw storageError(folder, Object.assign(new Error(finding.message), { code: finding.code }));
   const [holder] = finding.holders ?? [];
   if (holder !== undefined) throw lockedFolder(folder, `process ${holder}`);
