@@ -3,17 +3,19 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { Prng } from "../../lib/sim/prng.ts";
+import { pageBytesOf } from "../../lib/storage/lmdb/free-pages.ts";
 import { openLmdbFile } from "../../lib/storage/lmdb/lmdb.ts";
 import { BRANCH, LEAF, nodesOf } from "../../lib/storage/lmdb/page-check.ts";
 import { longTest } from "../support/long.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 
-const PAGE_BYTES = 4_096;
 const KEYS = Array.from({ length: 120 }, (_, i) => `key ${String(3 * i).padStart(4, "0")}`);
 
 /** The keys in the pages of one kind, as views of the file. */
 function keysIn(file: Buffer, kind: number): Buffer[] {
-  const pages = Array.from({ length: file.length / PAGE_BYTES }, (_, page) => file.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES));
+  // The first meta page records it.
+  const pageBytes = file.readUInt32LE(48);
+  const pages = Array.from({ length: file.length / pageBytes }, (_, page) => file.subarray(page * pageBytes, (page + 1) * pageBytes));
   const nodes = pages.filter((page) => page.readUInt16LE(18) === kind).flatMap((page) => nodesOf(0, page, kind === BRANCH));
   return nodes.map(({ key }) => key).filter((key) => key.includes("key"));
 }
@@ -47,7 +49,7 @@ for (const [what, damage] of Object.entries(DAMAGES)) {
     const path = join(folder, "data.mdb");
     const open = () => openLmdbFile(folder, { areChecked: () => true });
     let storage = await open();
-    await storage.write(KEYS.map((key) => ({ key, value: Buffer.alloc(100) })));
+    await storage.write(KEYS.map((key) => ({ key, value: Buffer.alloc((100 * pageBytesOf(path)) / 4_096) })));
     const original = readFileSync(path);
     const wrong: string[] = [];
     for (let seed = 1; seed <= 30; seed++) {

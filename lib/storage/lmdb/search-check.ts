@@ -25,9 +25,12 @@ export interface RawReader {
 /** Throws unless the key, which was not found, is really absent. */
 export function checkMiss(reader: RawReader, key: StorageKey): void {
   for (const next of [keyBeyond(reader, key, true, false), keyBeyond(reader, key, false, false)]) {
-    const record = next !== undefined && differInOneByte(key, next) ? reader.get(next) : undefined;
+    if (next === undefined || !differInOneByte(key, next)) continue;
+    const record = reader.get(next);
+    // A damaged key at the edge of a leaf may still be in order, while the branch leads its search to the next leaf.
+    if (record === undefined) throw outOfOrder();
     // A record whose key is damaged still has the checksum of its true key.
-    if (record !== undefined && valueIn(key, record) !== undefined) throw new DamagedRecordError(key);
+    if (valueIn(key, record) !== undefined) throw new DamagedRecordError(key);
   }
 }
 
