@@ -7,6 +7,8 @@ import { readFreePages } from "../../lib/storage/lmdb/free-pages.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 
+const sum = (runs: readonly number[]): number => runs.reduce((total, run) => total + run, 0);
+
 for (const seed of [1, 2, 3]) {
   test(`a value reuses free pages without growing the file: seed ${seed}`, async (t) => {
     const prng = new Prng(`free ${seed}`);
@@ -25,15 +27,17 @@ for (const seed of [1, 2, 3]) {
     // Freed pages become reusable two transactions later.
     await storage.write([{ key: "small", value: Buffer.alloc(1) }]);
     const { runs, pages, pageBytes } = readFreePages(path)!;
-    const largest = Math.max(...runs);
-    t.true(largest > 10, `${largest} of ${pages} pages`);
+    // LMDB first copies the root and a leaf, and may take each of the two pages from the middle of a run.
+    const [largest = 0, , third = 0] = runs.toSorted((a, b) => b - a);
+    t.true(third > 10, `${third} of ${pages} pages`);
     const { size } = await stat(path);
-    await storage.write([{ key: "large", value: Buffer.alloc((largest - 1) * pageBytes, 2) }]);
+    await storage.write([{ key: "large", value: Buffer.alloc((third - 1) * pageBytes, 2) }]);
     t.is((await stat(path)).size, size);
-    t.true(Math.max(...readFreePages(path)!.runs) < largest, "it lies there");
+    t.is(readFreePages(path)!.pages, pages);
+    t.true(sum(readFreePages(path)!.runs) < sum(runs) - third / 2, "it lies there");
     await storage.write([{ key: "larger", value: Buffer.alloc((largest + 5) * pageBytes, 2) }]);
     t.true((await stat(path)).size > size, "for more than the largest piece the file grows");
-    t.is(storage.get("large")?.length, (largest - 1) * pageBytes);
+    t.is(storage.get("large")?.length, (third - 1) * pageBytes);
     await storage.close();
   });
 }

@@ -255,8 +255,9 @@ test("a row whose key is damaged into an index key does not make a file look old
   t.deepEqual([lean.hasOldIndex, shown(lean.range("", END, 10).rows)], [false, [[indexAt(ONE, 20), "k"]]]);
 });
 
-test("a compacted file holds a key of 16 + 80 bytes in under 190 bytes, and both copies of its origin", async (t) => {
-  const KEYS = 5_000;
+test("a compacted file holds a key of 16 + 80 bytes in under 180 bytes, and both copies of its origin", async (t) => {
+  // Enough that the ten or so pages which every file has do not count, even at 16 KiB each.
+  const KEYS = 20_000;
   const folder = await temporaryFolder(t);
   const storage = await openDiskStorage({ folder });
   t.teardown(() => storage.close());
@@ -268,7 +269,7 @@ test("a compacted file holds a key of 16 + 80 bytes in under 190 bytes, and both
   });
   await storage.write(rows.flat());
   const { bytesAfter } = await storage.compact(new AbortController().signal);
-  t.true(bytesAfter / KEYS < 190, `${bytesAfter / KEYS} bytes`);
+  t.true(bytesAfter / KEYS < 180, `${bytesAfter / KEYS} bytes`);
   const bytes = readFileSync(join(folder, "data.mdb"));
   for (const prefix of ORIGIN_PREFIXES) t.true(bytes.includes(prefix, 0, "latin1"));
 });

@@ -3,13 +3,13 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { Prng } from "../../lib/sim/prng.ts";
+import { pageBytesOf } from "../../lib/storage/lmdb/free-pages.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { checkPages } from "../../lib/storage/lmdb/page-check.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { startChild } from "./disk.ts";
 
 const FOREVER_MS = 1e9;
-const PAGE_BYTES = 4_096;
 
 for (const seed of [1, 2, 3, 4]) {
   test(`page check: accepts a file after random writes, seed ${seed}`, async (t) => {
@@ -51,12 +51,13 @@ test("page check: detects invalid sizes, offsets, page numbers and key order", a
   await storage.write([{ key: "large", value: Buffer.alloc(50_000) }]);
   await storage.close();
   const original = await readFile(path);
-  const leaf = Array.from({ length: original.length / PAGE_BYTES - 2 }, (_, i) => (i + 2) * PAGE_BYTES).find(
+  const pageBytes = pageBytesOf(path);
+  const leaf = Array.from({ length: original.length / pageBytes - 2 }, (_, i) => (i + 2) * pageBytes).find(
     (at) =>
       original.readUInt16LE(at + 18) === 2 &&
       original.readUInt16LE(at + 20) > 20 &&
       original.includes("10 5", at) &&
-      original.indexOf("10 5", at) < at + PAGE_BYTES,
+      original.indexOf("10 5", at) < at + pageBytes,
   )!;
   const node = leaf + 24 + original.readUInt16LE(leaf + 24);
   const spoil: Record<string, readonly [(file: Buffer) => void, RegExp]> = {

@@ -8,6 +8,7 @@ import { restore } from "../../cmd/commands/restore.ts";
 import { memberKey } from "../../lib/core/collections/entries.ts";
 import { SCRUB_AT_OPEN_MAX } from "../../lib/core/store/store-open.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
+import { pageBytesOf } from "../../lib/storage/lmdb/free-pages.ts";
 import { rescueFolder } from "../../lib/storage/backup/rescue.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { hexOf, placesOf } from "../support/bytes.ts";
@@ -177,7 +178,8 @@ test.serial("a rescue finds the leaves below a lost root, and not the deleted ke
   await node.stop();
   const file = readFileSync(join(from, "data.mdb"));
   t.true(...including(file, `e${deleted[500]}`));
-  for (let at = 0; at < file.length; at += 4_096) if (file.readUInt16LE(at + 18) === 1) file.fill(0, at, at + 4_096);
+  const pageBytes = pageBytesOf(join(from, "data.mdb"));
+  for (let at = 0; at < file.length; at += pageBytes) if (file.readUInt16LE(at + 18) === 1) file.fill(0, at, at + pageBytes);
   writeFileSync(join(from, "data.mdb"), file);
   t.deepEqual(await rescue(from, folder), { values: 1_000, lost: new Set(), warnings: new Set() });
   t.deepEqual(readAll(await startTestNode(t, { folder }), keys), { absent: deleted, refused: [] });

@@ -117,7 +117,7 @@ function fitsWithFreePages(file: string, free: number, { changes, valueBytes, la
   const left = [...runs].sort((a, b) => a - b);
   for (const bytes of [...large].sort((a, b) => b - a)) {
     const needed = Math.ceil((HEADER_BYTES + bytes) / pageBytes);
-    // LMDB takes the smallest run that fits.
+    // LMDB takes the smallest run that fits. Rarely it has split that run for another page of the batch, and the file grows instead.
     const at = left.findIndex((run) => run >= needed);
     if (at === -1) onDisk -= needed;
     else left[at]! -= needed;
