@@ -117,8 +117,8 @@ async function fillSmallDisk(
 
 /** Fills a file up to a size limit, which LMDB reports as an I/O error. */
 export async function fillUnderLimit(t: ExecutionContext, engine: DiskEngine): Promise<FullDiskReport> {
-  // The unit is 512 or 1,024 bytes, depending on the shell.
-  const limit = `ulimit -f ${SMALL_DISK_BYTES / 1024} && exec "$@"`;
+  // The unit is 512 or 1,024 bytes, depending on the shell. A limit inside a page always cuts a write short.
+  const limit = `ulimit -f ${SMALL_DISK_BYTES / 1024 + 1} && exec "$@"`;
   return fillIn(t, engine, await temporaryFolder(t), ["sh", "-c", limit, "sh"]);
 }
 
