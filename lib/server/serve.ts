@@ -96,12 +96,7 @@ export async function startOn(
     const { random } = resources;
     const storeOptions = { name, digestKey: DEFAULT_DIGEST_KEY, random, recentDeletionsMax: RECENT_DELETIONS_MAX, policies, stopwatch };
     const data = await openData(
-      {
-        storage,
-        disk,
-        log,
-        storeOptions: { ...storeOptions, skipsScrub: frozenMs !== undefined, ...(await voters?.storeOptions(storage)) },
-      },
+      { storage, disk, log, storeOptions: { ...storeOptions, ...(await voters?.storeOptions(storage)) } },
       options,
     );
     const primary = options.primary || voters !== undefined;
