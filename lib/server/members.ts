@@ -115,7 +115,7 @@ export function createMembers(deps: MembersDeps): Members {
     sinceMs: Math.round(member.sinceMs),
     ...(member.summary !== undefined && { inSync: member.isInSync }),
     ...(lagMs !== undefined && { lagMs }),
-    joined: member.hasJoined,
+    joined: exchange.hasJoined(member.id),
     ...(!member.isUp && member.whyDown !== undefined && { why: member.whyDown }),
   });
 

@@ -48,8 +48,6 @@ export class ClusterMember {
   status: MemberStatus = "unknown";
   /** The wall time at which the peer last went up or down. */
   sinceMs: number;
-  /** The peer was started with `--join`, so it is not forgotten after a long outage. */
-  hasJoined = false;
   /** It polls this node, which cannot dial it. */
   isSpoke = false;
   /** This node polls it. */

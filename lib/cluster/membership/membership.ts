@@ -55,8 +55,11 @@ export interface Membership {
   remove(member: ClusterMember): void;
   /** Records which node has replied at a peer's address. */
   identify(address: string, ids: NodeIds, wallMs: number): Identified;
-  /** Call about once a second. Returns messages for the peers, if the implementation needs any. */
-  onTick(now: Now): Output[];
+  /**
+   * Call about once a second. Returns messages for the peers, if the implementation needs any. `hasJoined`: the member was started with
+   * `--join`, so it is not forgotten after a long outage.
+   */
+  onTick(now: Now, hasJoined?: (id: string) => boolean): Output[];
 }
 
 /** `wallMs` is the current time. */
@@ -217,10 +220,11 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
       return identified;
     },
     /** Forgets discovered peers that have been silent for too long. */
-    onTick({ monotonicMs }) {
+    onTick({ monotonicMs }, hasJoined) {
       for (const member of members) {
         const silentMs = monotonicMs - member.lastSeenMs;
-        if (!member.listed && !member.hasJoined && !member.isSource && !member.isUp && silentMs > FORGET_AFTER_MS) remove(member);
+        if (silentMs > FORGET_AFTER_MS && !member.listed && !member.isSource && !member.isUp && hasJoined?.(member.id) !== true)
+          remove(member);
       }
       return [];
     },

@@ -256,6 +256,10 @@ export class MemberExchange implements GossipView {
     return this.neighbours.isPinged(id);
   }
 
+  hasJoined(id: string): boolean {
+    return this.#memberList.find(id)?.hasJoined === true;
+  }
+
   takeDials(now: Now): string[] {
     return this.relays.takeDials(now).filter((address) => address !== this.#deps.self.address);
   }
@@ -401,7 +405,6 @@ export class MemberExchange implements GossipView {
     for (const member of membership.members()) {
       const row = member.id === "" ? undefined : this.#memberList.find(member.id);
       if (row === undefined) continue;
-      member.hasJoined = row.hasJoined;
       // Another node now runs at a replaced member's address. If the address is configured, keep it in order to meet that node.
       if (row.belongs === "here" || (row.belongs === "replaced" && member.listed)) continue;
       const isThere = member.isUp || now.monotonicMs - member.lastSeenMs < RECENT_CONTACT_MS;
