@@ -57,7 +57,7 @@ function parse(text: string, start: number): { readonly reply: Resp; readonly en
   if (type === "_" || ("$*".includes(type) && length < 0)) return { reply: `nil ${type}`, end };
   if (type === "$")
     return text.length < end + length + 2 ? undefined : { reply: `$${text.slice(end, end + length)}`, end: end + length + 2 };
-  if (!"*~%".includes(type)) return { reply: text.slice(start, lineEnd), end };
+  if (!"*~%>".includes(type)) return { reply: text.slice(start, lineEnd), end };
   const items: Resp[] = [];
   while (items.length < (type === "%" ? 2 * length : length)) {
     const item = parse(text, end);
