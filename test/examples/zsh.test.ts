@@ -12,12 +12,14 @@ import { needTool } from "../torture/tools.ts";
 
 needTool("zsh");
 
+/** `tee` reads its input, or SIGPIPE would end the loop before it at a random point. */
 const RECORD_ONLY = `PATH=/nonexistent
 record() { local IFS='|'; printf '%s\\n' "$*" >>"$HOME/calls"; }
 command_not_found_handle() { record "$@"; }
 command_not_found_handler() { record "$@"; }
 kill() { record kill "$@"; }
 cd() { record cd "$@"; }
+tee() { record tee "$@"; while read -r line; do :; done; }
 record start`;
 
 /** Sorted, because the programs of a pipe start in any order. */
