@@ -5,6 +5,8 @@
  * after our last push. A different hash means that it was restarted or modified. It is then sent the whole store again, one pair per
  * request, which even the simplest peers accept. Local changes are pushed as they happen, and the hash is read again after each batch.
  *
+ * The base protocol names no process, so a restart between a push and the reading of the hash is noticed only if a request fails.
+ *
  * The base protocol cannot express deletions or non-JSON values. They are skipped, with one warning in the log.
  *
  * A proxy may answer 404 for a while in front of a Concord node, which such pushes would harm: deleted keys would return. So a peer counts

@@ -231,6 +231,8 @@ for (const restarts of [false, true])
     for (const round of ["first", "second"]) {
       const foreign = await startForeignNode(t, ours.port);
       await until(`the ${round} foreign node has the key`, () => foreign.data.get("k") === "v", [node]);
+      // The acknowledgement follows the reading of the hash, which must not reach the next foreign node.
+      t.is((await put(node, round, 1, "?w=2")).status, 200);
       await foreign.stop();
     }
     t.true(...including(node.lines, `Peer ${ours.address} speaks only the base protocol`));
