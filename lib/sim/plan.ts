@@ -15,7 +15,7 @@ export interface Plan {
   /** Set for a star: this many of the first nodes are its hubs. */
   readonly hubs?: number;
   /** Set for a star of shops, whose clients do one of these. */
-  readonly shops?: { readonly carts?: PlannedCarts; readonly traffic?: PlannedTraffic };
+  readonly shops?: { readonly carts?: PlannedCarts; readonly traffic?: PlannedTraffic; readonly reboots?: true };
   /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
   /** Sorted by time. */

@@ -7,6 +7,7 @@
 import { Clients } from "./world/clients.ts";
 import { checkCollections, checkNoLeftovers, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
 import { checkExpiringCollections, hasExpiringCollections, scheduleExpiringClients } from "./checks/expiring-collections.ts";
+import { playReboots } from "./checks/reboots.ts";
 import { playShops } from "./checks/shops.ts";
 import { playSlidingClients } from "./checks/sliding-ttls.ts";
 import { checkStreamRecords, hasStreamRecords, scheduleStreamClients } from "./checks/stream-records.ts";
@@ -90,8 +91,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   if (hasExpiringCollections(plan)) scheduleExpiringClients(world, [...machines.values()]);
   if (hasStreamRecords(plan)) scheduleStreamClients(world, [...machines.values()]);
   if (hasStopQuestions(plan)) scheduleStopQuestions(world, [...machines.values()]);
-  const leap = plan.faults.find((fault) => fault.kind === "leap");
-  const checkSliding = plan.shops === undefined ? leap && playSlidingClients(world, machines, leap.byMs) : playShops(world, machines);
+  const checkSliding = playLeaps(world, machines);
   await drain();
   await run(world, plan.endMs);
   faults.heal();
@@ -99,6 +99,15 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   await idle(world, [...machines.values()], checkPrimary);
   // A copy, because a run that fails can leave a node starting, which logs more lines later.
   return { failure: world.failure, coverage: world.coverage, rounds, transcript: [...(world.transcript ?? [])] };
+}
+
+/** Starts the clients of a plan in which hours pass, and returns their check. */
+function playLeaps(world: World, machines: ReadonlyMap<string, Machine>): (() => void) | undefined {
+  const { shops, faults } = world.plan;
+  if (shops?.reboots === true) return playReboots(world, [...machines.values()]);
+  if (shops !== undefined) return playShops(world, machines);
+  const leap = faults.find((fault) => fault.kind === "leap");
+  return leap && playSlidingClients(world, machines, leap.byMs);
 }
 
 export async function run(world: World, untilMs: number): Promise<void> {

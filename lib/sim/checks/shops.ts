@@ -9,7 +9,7 @@ import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
 /** The other checks leave keys with this prefix to their clients. */
-const PREFIX = "sliding/";
+export const PREFIX = "sliding/";
 const CARTS = Array.from({ length: 12 }, (_, at) => `${PREFIX}cart/${at}`);
 
 const CART_TTL_MS = 30 * 60_000;
@@ -23,12 +23,12 @@ export function playShops(world: World, machines: ReadonlyMap<string, Machine>):
   return carts === undefined ? () => undefined : playCarts(world, machines, carts);
 }
 
-function setField(key: string, name: string, ttlMs?: number): KvOperation {
+export function setField(key: string, name: string, ttlMs?: number): KvOperation {
   const changes = [{ kind: "set", name: Buffer.from(name), value: Buffer.from("1") }] as const;
   return { key, value: undefined, ttlMs, collection: { type: "hash", changes } };
 }
 
-function write(machine: Machine, operation: KvOperation, onDone: () => void = () => undefined): void {
+export function write(machine: Machine, operation: KvOperation, onDone: () => void = () => undefined): void {
   machine.whenAwake(() => {
     machine.running?.kv.write([operation]).then(onDone, (error: unknown) => {
       if (!(error instanceof ConcordError)) throw error;

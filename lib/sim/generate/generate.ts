@@ -12,6 +12,7 @@ import { generateFaults } from "./faults.ts";
 import { generateLeaves, hasLeaves } from "./leaves.ts";
 import { hasLongAbsence, LOSSLESS_FAULTS, LOSSLESS_RING_FAULTS, withLongAbsence } from "./long-absence.ts";
 import { generateFailures } from "./primary.ts";
+import { hasReboots, rebootsSizeOf, withReboots } from "./reboots.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
 import { hasShops, shopsSizeOf, withShops } from "./shops.ts";
 import { asStar, isStar, STAR_FAULTS, starSizeOf } from "./star.ts";
@@ -39,6 +40,8 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   const mayBeStar = limits.faults === undefined && limits.nodes === undefined && !limits.ring && !limits.primary;
   if (hasShops(seed) && mayBeStar)
     return withShops({ ...generateYoungPlan(seed, { ...limits, faults: ["loss", "duplicate"], nodes: shopsSizeOf(seed) }), endsEarly });
+  if (hasReboots(seed) && mayBeStar)
+    return withReboots({ ...generateYoungPlan(seed, { ...limits, faults: [], nodes: rebootsSizeOf(seed) }), endsEarly });
   if (isStar(seed) && mayBeStar) {
     const faults = hasLongAbsence(seed) ? LOSSLESS_FAULTS : STAR_FAULTS;
     const star = asStar({ ...generateYoungPlan(seed, { ...limits, faults, nodes: starSizeOf(seed) }), endsEarly });

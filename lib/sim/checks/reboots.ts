@@ -1,0 +1,106 @@
+/**
+ * The clients of shops that reboot with wrong clocks (generate/reboots.ts), with a user's checks:
+ *
+ *   removed-too-soon   no sweep removes a value that a node with the right time wrote, before its real deadline
+ *   expired-kept       a node whose time is a guess still frees the values that it has written
+ *   time-wrong         a corrected clock corrects a guess, and in the end a confirmed time and its timestamps are right
+ */
+import { keyToBytes } from "../../core/data/layout.ts";
+import { isFarAhead } from "../../core/data/time.ts";
+import { EPOCH_MS } from "../world/clock.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+import { PREFIX, setField, write } from "./shops.ts";
+
+const TTLS_MS = [3 * 3_600_000, 2 * 86_400_000, 400 * 86_400_000];
+const BRIEF_TTL_MS = 2_000;
+const FREED_WITHIN_MS = 8_000;
+const WRITE_EVERY_MS = 4_000;
+const ERROR_MS = 3_000;
+
+interface Written {
+  readonly key: string;
+  readonly writer: Machine;
+  /** In true time. */
+  readonly deadlineMs: number;
+}
+
+/** Returns the check for when the nodes have converged. */
+export function playReboots(world: World, machines: readonly Machine[]): () => void {
+  const { events, plan } = world;
+  const prng = world.prng.fork("reboots");
+  const written: Written[] = [];
+  const checkKept = (holdersOf: (value: Written) => readonly Machine[]): void => {
+    for (const value of written.filter(({ deadlineMs }) => events.trueMs + ERROR_MS < deadlineMs)) {
+      const loser = holdersOf(value).find((machine) => machine.isRunning && !holds(machine, value.key));
+      if (loser !== undefined) world.fail("removed-too-soon", `${loser.name} has lost ${value.key}`);
+    }
+  };
+  const writeLasting = (writer: Machine): void => {
+    const key = `${PREFIX}${writer.name}/${events.nowMs}`;
+    const ttlMs = prng.pick(TTLS_MS);
+    const value = { key, writer, deadlineMs: events.trueMs + ttlMs };
+    const wasRight = isRight(world, writer);
+    const operation = prng.chance(0.5) ? setField(key, "first", ttlMs) : { key, value: Buffer.from("1"), ttlMs };
+    write(writer, operation, () => wasRight && written.push(value));
+  };
+  for (let atMs = WRITE_EVERY_MS; atMs < plan.endMs; atMs += WRITE_EVERY_MS)
+    events.at(atMs + prng.below(1_000), () => {
+      checkKept(({ writer }) => [writer]);
+      for (const machine of machines) writeLasting(machine);
+      for (const machine of machines) writeBrief(world, machine);
+    });
+  for (const machine of machines) expectCorrections(world, machine);
+  return () => {
+    checkKept(() => machines);
+    for (const machine of machines) checkConfirmedTime(world, machine);
+  };
+}
+
+function holds({ store }: Machine, key: string): boolean {
+  return store!.read(keyToBytes(key)).length > 0 || store!.collections.has(key);
+}
+
+/** The node's time minus the true time. */
+function errorOf({ events }: World, { running }: Machine): number {
+  return (running?.clock.now().wallMs ?? NaN) - EPOCH_MS - events.trueMs;
+}
+
+function isRight(world: World, machine: Machine): boolean {
+  return Math.abs(errorOf(world, machine)) < ERROR_MS;
+}
+
+function writeBrief(world: World, machine: Machine): void {
+  const { running, name } = machine;
+  if (running?.clock.time.isGuessed !== true || !running.node.replica.time.isCertain(running.clock.now())) return;
+  const key = `${PREFIX}${name}/brief/${world.events.nowMs}`;
+  const errorMs = errorOf(world, machine);
+  write(machine, { key, value: Buffer.from("1"), ttlMs: BRIEF_TTL_MS });
+  world.events.after(FREED_WITHIN_MS, () => {
+    const isSameTime = machine.running === running && Math.abs(errorOf(world, machine) - errorMs) < ERROR_MS;
+    if (isSameTime && holds(machine, key)) world.fail("expired-kept", `${name} still holds ${key}, which it has written itself`);
+  });
+}
+
+function expectCorrections(world: World, machine: Machine): void {
+  for (const fault of world.plan.faults) {
+    if (fault.kind !== "clock" || fault.node !== machine.name) continue;
+    world.events.at(fault.atMs - 1, () => {
+      const { running, clock } = machine;
+      const wasWrong = clock.now().wallMs !== EPOCH_MS + world.events.trueMs;
+      world.events.after(2, () => {
+        if (!wasWrong || running?.clock.time.isGuessed !== true || machine.running !== running || isRight(world, machine)) return;
+        world.fail("time-wrong", `${machine.name} ignores that its clock was corrected`);
+      });
+    });
+  }
+}
+
+function checkConfirmedTime(world: World, machine: Machine): void {
+  const { running, store, name } = machine;
+  const isHub = world.plan.nodes.slice(0, world.plan.hubs).some((hub) => hub.name === name);
+  const isConfirmed = !running!.clock.time.isGuessed;
+  if ((isHub || isConfirmed) && !isRight(world, machine)) world.fail("time-wrong", `${name} is off by ${errorOf(world, machine)} ms`);
+  if (isConfirmed && isFarAhead(store!.stamps.latest, running!.clock.now().wallMs))
+    world.fail("time-wrong", `the timestamps of ${name} are still far ahead`);
+}
