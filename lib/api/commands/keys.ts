@@ -149,7 +149,7 @@ export const KEY_COMMANDS: readonly Command[] = [
 ];
 
 /** What is read at a time, before yielding to other clients. Listing a key reads its value. */
-const PAGE = { limit: 1_000, bytesMax: 8 * 1024 * 1024, omitsMembers: true } as const;
+const PAGE = { limit: 1_000, bytesMax: 8 * 1024 * 1024, omitsMembers: true, omitsVersions: true } as const;
 
 /** Larger results need SCAN. */
 const KEYS_MAX = 100_000;
@@ -383,8 +383,8 @@ function asDrafted({ drafts, values }: CommandContext, stored: Listed, prefix: s
 /** Picks a random position between the first and the last key, then one of the keys that follow it. */
 async function randomKey({ keyspace, database }: CommandContext): Promise<Reply> {
   const prefix = databasePrefix(database);
-  const first = (await keyspace.list({ prefix, limit: 1, omitsMembers: true })).entries[0]?.key;
-  const last = (await keyspace.list({ prefix, limit: 1, reverse: true, omitsMembers: true })).entries[0]?.key;
+  const first = (await keyspace.list({ prefix, ...PAGE, limit: 1 })).entries[0]?.key;
+  const last = (await keyspace.list({ prefix, ...PAGE, limit: 1, reverse: true })).entries[0]?.key;
   if (first === undefined || last === undefined) return null;
   let shared = 0;
   while (shared < first.length && first[shared] === last[shared]) shared++;

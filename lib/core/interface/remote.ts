@@ -64,6 +64,8 @@ export type RemoteReceipt = KvReceipt;
 export interface RemoteRangeOptions extends KvRangeOptions {
   /** The `revision` of an earlier page: lists the keys as they were then. */
   readonly revision?: string | undefined;
+  /** The caller reads neither members nor versions. A collection's token and writer are costly, so another node leaves them empty. */
+  readonly omitsVersions?: boolean;
 }
 
 export interface RemoteListing extends KvListing {

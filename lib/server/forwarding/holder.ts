@@ -15,7 +15,7 @@ import { keepPage } from "../../core/routing/kept-pages.ts";
 import { localSource } from "../../core/routing/local-source.ts";
 import type { Assembled } from "../parts.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope, type WatchCall } from "./calls.ts";
-import { mapListing, mapReceipt, mapSnapshot, mapWhy, sentValue, type SentEvent, type SentValue } from "./values.ts";
+import { mapListing, mapReceipt, mapSnapshot, mapWhy, sentValue, withoutVersion, type SentEvent, type SentValue } from "./values.ts";
 
 export interface HolderDeps {
   readonly stores: Pick<PartitionStores, "partitions" | "partitionOf" | "isServing">;
@@ -131,10 +131,12 @@ export class Holder {
 
 interface Omissions {
   readonly omitsMembers?: boolean | undefined;
+  readonly omitsVersions?: boolean | undefined;
   readonly omitsLargeCollections?: boolean | undefined;
 }
 
-function senderFor({ omitsMembers, omitsLargeCollections }: Omissions): (value: KvValue) => SentValue {
+function senderFor({ omitsMembers, omitsVersions, omitsLargeCollections }: Omissions): (value: KvValue) => SentValue {
+  if (omitsVersions === true) return withoutVersion;
   if (omitsMembers === true) return (value) => sentValue(value, -1);
   return (value) => sentValue(value, omitsLargeCollections === true ? LARGE_COLLECTION_BYTES - 1 : Infinity);
 }

@@ -46,6 +46,15 @@ export function sentValue(value: KvValue, collectionBytesMax = Infinity): SentVa
   };
 }
 
+/** Reads no member of a collection. */
+export function withoutVersion(value: KvValue): SentValue {
+  const { collection, contentType, siblings, rule, expiresAtMs, expiresInMs, approximateBytes } = value;
+  if (collection === undefined) return sentValue(value);
+  const noVersion = { token: "", tag: "", dot: "", writer: "", writtenMs: 0 };
+  const head = { type: collection.type, count: collection.count };
+  return { ...noVersion, contentType, siblings, rule, expiresAtMs, expiresInMs, approximateBytes, value: undefined, collection: head };
+}
+
 export function receivedValue(sent: SentValue): KvValue {
   const { value, collection: head } = sent;
   if (head === undefined) return sent as KvValue;
