@@ -6,8 +6,10 @@ import test, { type ExecutionContext } from "ava";
 import { LESSONS } from "../../cmd/commands/lesson/course.ts";
 import { lesson } from "../../cmd/commands/lesson/lesson.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
-import { PRIMARY, startWithPrimary } from "../server/primary/support.ts";
+import { PRIMARY, startVoters, startWithPrimary } from "../server/primary/support.ts";
+import { startEtcd } from "../support/etcd.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { startRing } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { runCommand } from "./terminal.ts";
 
@@ -238,6 +240,57 @@ test.serial("lesson 14 rejects a job that is stuck, lost or done twice, and a pr
     for (const line of lines) await send(line);
     await assertMissing(t, ["14", `--node=${primary.url}`], [missing, "node1 was not away"]);
   }
+});
+
+test.serial("lesson 12 rejects a lock that was not renewed or only written, and a name that was taken while all nodes ran", async (t) => {
+  const etcd = await startEtcd();
+  t.teardown(() => etcd.stop());
+  const merge = ["lock:", "name:"].map((prefix) => ({ prefix, policy: "agreed" as const }));
+  const nodes = await startCluster(t, 2, { agree: { endpoints: [etcd.url] }, merge, timeoutMs: 60_000 });
+  const put = async (path: string, body = "") => (await fetch(`${nodes[0]!.url}/v1/${path}`, { method: "PUT", body })).ok;
+  await until("agreed keys are served", async () => (await nodes[0]!.command("GET lock:a")) === "(nil)", nodes);
+  t.true((await put("kv/name:sun", "ada")) && (await put("locks/lock:report?holder=ada&ttl=600")));
+  const argv = ["12", `--node=${nodes[0]!.url}`];
+  await assertMissing(t, argv, ["ada has not renewed lock:report", "no node was down when name:sun was written"]);
+  t.true(await put("kv/lock:report", "ada"));
+  await assertMissing(t, argv, ["holds a value that is no lock", "no node was down"]);
+});
+
+test.serial("lesson 13 rejects a third node in place of a third copy, and a stop in place of a leave", async (t) => {
+  const nodes = await startRing(t, 3, (at) => ({ name: `node${at + 1}` }));
+  await nodes[1]!.stop();
+  await assertMissing(t, ["13", `--node=${nodes[0]!.url}`], ["the ring keeps 2 copies", "a node that is only stopped"]);
+});
+
+test.serial("lesson 15 rejects orders that were all sent again, and a voter that was stopped after the last job", async (t) => {
+  const { nodes } = await startVoters(t, 3, () => ({ failoverMs: 60_000 }));
+  const send = await connectLines(t, nodes[0].port);
+  for (const order of ["dates", "eggs", "figs", "apples", "bread", "cheese", "dates", "eggs", "figs"])
+    await send(`HSET orders ${String(await send("INCR last-job")).slice(1)} ${order}`);
+  await nodes[2].stop();
+  await until("it is down", () => nodes[0].kv.status().peers.some(({ status }) => status === "dead"), nodes);
+  await assertMissing(t, ["15", `--node=${nodes[0].url}`], ["more than one job orders dates, eggs and figs", "no job was sent since"]);
+});
+
+test.serial("lesson 11 rejects a rule that only unites the entries, and for its second exercise one with tombstones", async (t) => {
+  const folder = await temporaryFolder(t);
+  const ruleWith = (isAlive: string) => `
+    const name = ({ dot }) => dot.by + ":" + dot.count;
+    export const NOTHING = { entries: [], gone: [] };
+    export const remove = ({ entries, gone }, key) => ({
+      entries: entries.filter((entry) => entry.key !== key),
+      gone: [...gone, ...entries.filter((entry) => entry.key === key).map(name)],
+    });
+    export const write = (held, entry) => (({ entries, gone }) => ({ entries: [...entries, entry], gone }))(remove(held, entry.key));
+    export function merge(mine, theirs) {
+      const gone = [...new Set([...mine.gone, ...theirs.gone])];
+      const all = new Map([...mine.entries, ...theirs.entries].map((entry) => [name(entry), entry]));
+      return { gone, entries: [...all.values()].filter((entry) => ${isAlive}) };
+    }`;
+  await writeFile(join(folder, "union.mjs"), ruleWith("true"));
+  await assertMissing(t, ["11", `--rule=${join(folder, "union.mjs")}`], ["breaks it", "must pass the first exercise"]);
+  await writeFile(join(folder, "tombstones.mjs"), ruleWith("!gone.includes(name(entry))"));
+  await assertMissing(t, ["11", `--rule=${join(folder, "tombstones.mjs")}`], ["but its state is"]);
 });
 
 test.serial("lesson 11 names the file and the line of an error in the rule", async (t) => {
