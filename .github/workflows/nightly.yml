@@ -50,14 +50,30 @@ jobs:
       # Each night has its own million seeds.
       - run: npm run sim -- ${{ matrix.mode }} --minutes=30 --from=${{ github.run_number }}000000
 
-  macos:
-    runs-on: macos-latest
+  platforms:
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-latest, ubuntu-24.04-arm]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
           node-version: 24
+      - run: npm test
+
+  alpine:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    container:
+      image: node:24-alpine
+      options: --init
+    steps:
+      - run: apk add --no-cache bash curl git
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: npm test
 
   compose:
