@@ -77,15 +77,14 @@ export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAhead
   return (time) => {
     const steppedMs = time.takeStep();
     const aheadMs = time.clockAheadMs;
-    if (Math.abs(steppedMs) > CLOCK_OFF_MS)
-      log.write("warn", `this node's cluster time was ${offText(-steppedMs)} the other nodes and has been corrected`);
+    if (Math.abs(steppedMs) > CLOCK_OFF_MS) log.write("warn", stepText(steppedMs));
     const isOff = Math.abs(aheadMs) > CLOCK_OFF_MS;
     if (isOff && Math.abs(aheadMs - reportedMs) > Math.max(CLOCK_OFF_MS, REPORT_AGAIN_SHARE * Math.abs(reportedMs))) {
       reportedMs = aheadMs;
       if (time.isClockInMajority) {
         log.write("info", `the cluster time is ${offText(-aheadMs)} the machines' clocks; it is being adjusted by 1% until they agree`);
       } else {
-        const advice = "values still expire on time, but synchronise the clock, for example with chrony";
+        const advice = "after a reboot, TTLs follow that clock until a peer answers. Synchronise it, for example with chrony";
         log.write("warn", `this machine's clock is ${offText(aheadMs)} the cluster time: ${advice}`);
       }
     } else if (!isOff && reportedMs !== 0) {
@@ -95,12 +94,23 @@ export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAhead
   };
 }
 
+/** Deadlines are not shifted with the time, because a relative and an absolute one are stored alike. */
+function stepText(steppedMs: number): string {
+  const [step, effect] = steppedMs > 0 ? ["forward", "early, which may be now"] : ["back", "late"];
+  const span = spanText(steppedMs);
+  return `this node's cluster time has been corrected, ${span} ${step}: TTLs that it has set under the wrong time end ${span} ${effect}`;
+}
+
 /** Formats an offset, such as "59 min behind". */
 function offText(aheadMs: number): string {
-  const seconds = Math.abs(aheadMs) / 1_000;
-  const text =
-    seconds < 120 ? `${seconds.toFixed(1)} s` : seconds < 7_200 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;
-  return `${text} ${aheadMs > 0 ? "ahead of" : "behind"}`;
+  return `${spanText(aheadMs)} ${aheadMs > 0 ? "ahead of" : "behind"}`;
+}
+
+function spanText(ms: number): string {
+  const seconds = Math.abs(ms) / 1_000;
+  if (seconds < 120) return `${seconds.toFixed(1)} s`;
+  if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;
+  return seconds < 172_800 ? `${(seconds / 3_600).toFixed(1)} h` : `${Math.round(seconds / 86_400)} days`;
 }
 
 function readSavedTime(path: string): ReturnType<typeof decodeSavedTime> {

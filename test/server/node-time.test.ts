@@ -45,7 +45,8 @@ test("a wrong clock is logged once, again when it is much further off, and when 
   t.regex(linesAt(3), /^info: .*agree again$/);
   t.is(linesAt(3), "");
   t.regex(linesAt(HOUR_MS, true), /^info: the cluster time is 60 min behind the machines' clocks/);
-  t.regex(linesAt(3, false, -HOUR_MS), /^warn: this node's cluster time was 60 min ahead of the other nodes/m);
+  t.regex(linesAt(3, false, -HOUR_MS), /^warn: .* corrected, 60 min back: TTLs .* end 60 min late$/m);
+  t.regex(linesAt(3, false, 72 * HOUR_MS), /^warn: .* corrected, 3 days forward: TTLs .* end 3 days early/m);
 });
 
 test("a restarted process continues with the saved cluster time, regardless of the machine's clock", async (t) => {

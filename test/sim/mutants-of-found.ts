@@ -259,7 +259,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "emptied-node-writes-first",
     name: "a new node with more values does not wait for a whole peer",
     file: "lib/cluster/maintenance/full-share.ts",
-    find: "member.wholeness?.isWhole === true || this.#hadWaited",
+    find: "member.fillState?.isFilled === true || this.#hadWaited",
     replace: "this.#hadWaited",
   },
   {

@@ -125,7 +125,7 @@ export class CollectionSweep {
       this.#batch.delete(key);
       const state = pendingState(store, key, now.wallMs);
       const lifetime = this.#lifetimeOf(state);
-      if (lifetime === undefined || this.#holds(proven, lifetime, isForeign, this.#proof.hasUnseenWrites(key))) continue;
+      if (lifetime === undefined || this.#holds(proven, key, lifetime, isForeign, this.#proof.hasUnseenWrites(key))) continue;
       run(key, (writer) => remove(writer, state));
       if (!state.isString && isExpired(state)) swept.changes.push({ key, before: state.own, after: store.read(key), isExpiry: true });
     }
@@ -169,7 +169,7 @@ export class CollectionSweep {
       slice.spend(0);
       if (isDue && !isForeign && !isExpired(state)) store.collections.dropRow(row);
       if (lifetime === undefined) pass.rows++;
-      if (lifetime === undefined || lifetime.endedMs > dueMs || this.#holds(absent, lifetime, isForeign)) return true;
+      if (lifetime === undefined || lifetime.endedMs > dueMs || this.#holds(absent, state.key, lifetime, isForeign)) return true;
       this.#batch.set(state.key, isForeign);
       this.#batchBytes += state.key.length;
       return true;
@@ -207,15 +207,20 @@ export class CollectionSweep {
   }
 
   /** Whether a collection must stay for now, which is recorded. */
-  #holds(holders: readonly HolderTimes[], lifetime: Lifetime, isForeign: boolean, hasUnseenWrites = false): boolean {
+  #holds(holders: readonly HolderTimes[], key: EntryKey, lifetime: Lifetime, isForeign: boolean, hasUnseenWrites = false): boolean {
     const pass = this.#pass;
     const holder = whoMayHold(holders, lifetime);
-    if (holder === undefined && !hasUnseenWrites) return false;
+    if (holder === undefined && !hasUnseenWrites && this.#hasCertainlyEnded(key, lifetime)) return false;
     pass.rows++;
     pass.hasHeld = true;
     pass.hasHeldForeign ||= isForeign;
     if (holder !== undefined) addTo(pass.heldFor, holder, 1);
     return true;
+  }
+
+  #hasCertainlyEnded(key: EntryKey, { endedMs }: Lifetime): boolean {
+    const { floor } = this.#store;
+    return endedMs <= floor.ms || this.#store.read(deadlineKey(key)).every(({ dot }) => floor.isOwn(dot));
   }
 
   #onEnd({ monotonicMs }: Now): void {

@@ -42,7 +42,9 @@ export class Horizons {
   }
 
   onTick({ wallMs }: Now): void {
-    if (wallMs - this.#tickedMs > PAUSED_AFTER_MS) this.#resumedMs = wallMs;
+    if (Math.abs(wallMs - this.#tickedMs) > PAUSED_AFTER_MS) this.#resumedMs = wallMs;
+    // The time was ahead, and so may the horizons be.
+    if (this.#tickedMs - wallMs > PAUSED_AFTER_MS) this.clear();
     this.#tickedMs = wallMs;
     // A member that has left may have handed its writes to another, after that one's horizon.
     if (this.#departures !== this.#contacts.departures) this.clear();

@@ -15,7 +15,7 @@ import { hashOfDots } from "../../core/data/condition.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
-import { STAMP_AHEAD_MAX_MS } from "../../core/data/time.ts";
+import { isFarAhead, STAMP_AHEAD_MAX_MS } from "../../core/data/time.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -160,7 +160,9 @@ const NO_KEY = `${MEMBERS}000`;
 
 /** The first of these nodes that may hold an unseen write to a collection with this lifetime. */
 export function whoMayHold(holders: readonly HolderTimes[], { beganMs, endedMs }: Lifetime): HolderTimes | undefined {
-  return holders.find(({ contactMs, horizonMs }) => horizonMs < endedMs && beganMs <= contactMs + STAMP_AHEAD_MAX_MS);
+  // A creation after the end was stamped by a wrong clock, and says nothing.
+  const createdMs = isFarAhead({ ms: beganMs, tick: 0 }, endedMs) ? 0 : beganMs;
+  return holders.find(({ contactMs, horizonMs }) => horizonMs < endedMs && createdMs <= contactMs + STAMP_AHEAD_MAX_MS);
 }
 
 function latestOf(times: HolderTimes, other = times): HolderTimes {

@@ -1,4 +1,4 @@
-/** Whether a node has caught up since its start. Until then its copy is whole, but may be as old as its absence was long. */
+/** Whether a node has caught up since its start. Until then its copy is filled, but may be as old as its absence was long. */
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Replica } from "../replica/replica.ts";
 import { hasReceivedAll } from "./full-share.ts";

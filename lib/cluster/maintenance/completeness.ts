@@ -37,7 +37,7 @@ const EFFECTS: Readonly<Record<Reason, Effects>> = {
   unconfirmed:      { ready: "-",  reads: "-",     backup: "refused", schedule: "waits",  export: "warns",  listings: "marked", forwarded: "marked", doctor: "-" },
   "awaiting-peers": { ready: "no", reads: "-",     backup: "refused", schedule: "waits",  export: "warns",  listings: "marked", forwarded: "marked", doctor: "-" },
   "no-point":       { ready: "-",  reads: "-",     backup: "refused", schedule: "waits",  export: "-",      listings: "marked", forwarded: "-",      doctor: "reports" },
-  // These two are whole, and may be the only holders of a write. A schedule would replace good backups with outdated ones.
+  // These two are filled, and may be the only holders of a write. A schedule would replace good backups with outdated ones.
   outside:          { ready: "-",  reads: "-",     backup: "warns",   schedule: "waits",  export: "-",      listings: "marked", forwarded: "-",      doctor: "-" },
   ignored:          { ready: "-",  reads: "-",     backup: "warns",   schedule: "waits",  export: "-",      listings: "marked", forwarded: "-",      doctor: "-" },
   "lost-keys":      { ready: "-",  reads: "-",     backup: "counts",  schedule: "counts", export: "counts", listings: "marked", forwarded: "-",      doctor: "reports" },

@@ -1,11 +1,11 @@
 /**
  * Keeps a new or emptied node from being ready until it holds its share. Otherwise an orchestrator would go on to replace the next disk.
  *
- * A node that starts without data is marked, and a node without the mark is whole. The mark is stored, and pings carry it, because neither
- * a count nor a context shows whether a copy is partial. A node that has once held its share stays whole, also when a ring gives it more.
+ * A node that starts without data is marked, and a node without the mark is filled. The mark is stored, and pings carry it, because neither
+ * a count nor a context shows whether a copy is partial. A node that has once held its share stays filled, also when a ring gives it more.
  */
 import type { ReplicaEvent } from "../../core/interface/output.ts";
-import { WHOLE } from "../../core/wire/wholeness.ts";
+import { FILLED } from "../../core/wire/fill-state.ts";
 import type { ClusterMember, Replica } from "../replica/replica.ts";
 import { FullShare } from "./full-share.ts";
 import type { FillingMark, Progress, Share } from "./share.ts";
@@ -27,7 +27,7 @@ export interface Filling {
   onTick(): void;
 }
 
-/** Call this before the node's first write. Undefined for a node that starts whole. */
+/** Call this before the node's first write. Undefined for a node that starts filled. */
 export function createFilling(replica: Replica, storage: MarkStorage | undefined, ringShare: Share | undefined): Filling | undefined {
   let mark = storage?.mark;
   const share: Share = ringShare ?? new FullShare(replica, mark);
@@ -41,7 +41,7 @@ export function createFilling(replica: Replica, storage: MarkStorage | undefined
     const next = progress.kind === "filled" ? undefined : { hasWaited, sources: share.sources ?? [] };
     if (JSON.stringify(next) !== JSON.stringify(mark)) storage?.save(next);
     mark = next;
-    replica.wholeness = mark === undefined ? WHOLE : { isWhole: false, sources: mark.sources };
+    replica.fillState = mark === undefined ? FILLED : { isFilled: false, sources: mark.sources };
   };
   const update = (event?: ReplicaEvent): void => {
     if (progress.kind === "filled") return;

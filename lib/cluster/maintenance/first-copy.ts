@@ -120,8 +120,8 @@ export class KeyFetcher implements FirstCopy {
   #sources(): ClusterMember[] {
     const countOf = (member: ClusterMember): number => this.#counts.get(member) ?? 0;
     const ahead = this.#deps.filling.sources().sort((a, b) => countOf(b) - countOf(a));
-    const isFilled = ({ wholeness }: ClusterMember): boolean => (wholeness?.sources.length ?? 0) === 0;
-    return ahead.filter((member) => member.isUp && isFilled(member) && countOf(member) >= SOURCE_SHARE_MIN * countOf(ahead[0]!));
+    const hasNoSources = ({ fillState }: ClusterMember): boolean => (fillState?.sources.length ?? 0) === 0;
+    return ahead.filter((member) => member.isUp && hasNoSources(member) && countOf(member) >= SOURCE_SHARE_MIN * countOf(ahead[0]!));
   }
 
   /** Without a source the node serves what it has. A value arrives whole, but a collection may lack members. */

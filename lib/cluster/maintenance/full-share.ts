@@ -8,7 +8,7 @@
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import { sameSummary } from "../../core/wire/message.ts";
 import type { Point } from "../../core/wire/point.ts";
-import type { AwaitedPeer } from "../../core/wire/wholeness.ts";
+import type { AwaitedPeer } from "../../core/wire/fill-state.ts";
 import type { ClusterMember, Replica } from "../replica/replica.ts";
 import { SOURCE_DOWN, type FillingMark, type Progress, type Share } from "./share.ts";
 
@@ -31,9 +31,9 @@ export class FullShare implements Share {
   /** The process of each member that has been judged. What it gains later is usually on its way, in a push. */
   readonly #met = new WeakMap<ClusterMember, string>();
   readonly #copied = new WeakSet<ClusterMember>();
-  #hasCopiedWhole = false;
+  #hasCopiedFilled = false;
   /** What the peer of the running repair had said when that began. */
-  #isRepairFromWhole: boolean | undefined;
+  #isRepairFromFilled: boolean | undefined;
 
   constructor(replica: Replica, mark: FillingMark | undefined) {
     this.#replica = replica;
@@ -50,13 +50,13 @@ export class FullShare implements Share {
   /** An event comes after its batch is durable. A tick may not, so a crash could then lose the data that has ended the wait. */
   onEvent(event: ReplicaEvent): void {
     const { membership } = this.#replica;
-    if (event.kind === "repair-started") this.#isRepairFromWhole = membership.find(event.peer)?.wholeness?.isWhole;
+    if (event.kind === "repair-started") this.#isRepairFromFilled = membership.find(event.peer)?.fillState?.isFilled;
     // Pushes do not explain such a difference, so judge the peer again.
     const again = event.kind === "peer-up" || event.kind === "repair-started" ? membership.find(event.peer) : undefined;
     if (again?.summary !== undefined) this.#met.set(again, "");
     if (event.kind === "repair-ended" && hasReceivedAll(event.receipt)) {
       const peer = membership.find(event.receipt.peer);
-      if (peer !== undefined) this.#onCopied(peer, this.#isRepairFromWhole);
+      if (peer !== undefined) this.#onCopied(peer, this.#isRepairFromFilled);
     }
     if (event.kind === "repair-ended" || event.kind === "in-sync") for (const member of membership.members()) this.#compare(member);
   }
@@ -70,7 +70,7 @@ export class FullShare implements Share {
     return progress;
   }
 
-  /** A point proves a whole copy of the voters' history, and nothing else does. */
+  /** A point proves a filled copy of the voters' history, and nothing else does. */
   #progressWithVoters(): Progress | undefined {
     const { history } = this.#replica.store;
     if (history === undefined) return undefined;
@@ -84,7 +84,7 @@ export class FullShare implements Share {
     const others = this.#replica.members.otherLayouts.map(({ peer }) => peer);
     const compared = members.filter(({ isUp, summary, address }) => isUp && summary !== undefined && !others.includes(address));
     for (const member of compared) this.#meet(member);
-    // It may have become whole since.
+    // It may have become filled since.
     for (const member of compared) if (this.#copied.has(member)) this.#compare(member);
     for (const member of compared) this.#inheritFrom(member);
     this.sources = this.sources.filter((source) => this.#memberOf(source) !== undefined);
@@ -104,15 +104,15 @@ export class FullShare implements Share {
   /** Of two marked nodes only the emptier waits, so that a node that has served alone stays ready when a new one joins. */
   #isAhead(member: ClusterMember): boolean {
     // A node that has waited knows that its copy is partial, and may have as many values as a peer with other data.
-    const needsAny = member.wholeness?.isWhole === true || this.#hadWaited;
-    return needsAny && !this.#hasCopiedWhole ? member.summary!.count > 0 : this.#hasMore(member);
+    const needsAny = member.fillState?.isFilled === true || this.#hadWaited;
+    return needsAny && !this.#hasCopiedFilled ? member.summary!.count > 0 : this.#hasMore(member);
   }
 
   /** The peer's copy is partial, so it is no substitute for the peer's sources. */
   #inheritFrom(peer: ClusterMember): void {
     const { members, self } = this.#replica;
-    if (this.#hasCopiedWhole) return;
-    for (const source of peer.wholeness?.sources ?? []) {
+    if (this.#hasCopiedFilled) return;
+    for (const source of peer.fillState?.sources ?? []) {
       if (source.id === self.id || (members.stateOf(source.id) ?? "here") !== "here") continue;
       const member = this.#memberOf(source);
       // The peer stands in for a node that is no member here yet.
@@ -125,19 +125,19 @@ export class FullShare implements Share {
     const { placement, store } = this.#replica;
     // A process that has shown data can only look empty in a ping that was overtaken.
     if (member.summary === undefined || store.context.isEmpty) return;
-    if (sameSummary(member.summary, placement.summary())) this.#onCopied(member, member.wholeness?.isWhole);
+    if (sameSummary(member.summary, placement.summary())) this.#onCopied(member, member.fillState?.isFilled);
   }
 
-  /** `isWhole` is undefined for an older peer. That counts as whole if it had more values. */
-  #onCopied(peer: ClusterMember, isWhole: boolean | undefined): void {
-    const vouches = isWhole ?? this.sourceMembers().includes(peer);
+  /** `isFilled` is undefined for an older peer. That counts as filled if it had more values. */
+  #onCopied(peer: ClusterMember, isFilled: boolean | undefined): void {
+    const vouches = isFilled ?? this.sourceMembers().includes(peer);
     this.#strike((source) => source === peer);
     // An empty peer may have lost its data too.
     if ((peer.summary?.count ?? 0) === 0) return;
     this.#copied.add(peer);
     if (!vouches) return;
-    this.#hasCopiedWhole = true;
-    // A whole peer may be stale, so wait for those that still have more, if they are in reach.
+    this.#hasCopiedFilled = true;
+    // A filled peer may be stale, so wait for those that still have more, if they are in reach.
     this.#strike((source) => !this.#replica.members.isPinged(source.id) || !this.#hasMore(source));
   }
 

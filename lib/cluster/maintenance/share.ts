@@ -1,6 +1,6 @@
 /** The data that a new node waits for (filling.ts). full-share.ts defines it for a full copy, and ring-share.ts for a ring. */
 import type { ReplicaEvent } from "../../core/interface/output.ts";
-import type { AwaitedPeer } from "../../core/wire/wholeness.ts";
+import type { AwaitedPeer } from "../../core/wire/fill-state.ts";
 import type { ClusterMember } from "../replica/replica.ts";
 
 /** What a node stores until it has been filled. */

@@ -50,7 +50,7 @@ export class StopCheck {
   readonly #clock: Clock;
   /** The holders' processes when the proof began. */
   #witnesses = new Map<ClusterMember, string>();
-  /** A follower's first whole point since the proof began, and the end of its own log at that time. */
+  /** A follower's first intact point since the proof began, and the end of its own log at that time. */
   #followed: { readonly point: Point; readonly position: number } | undefined;
   #askedMs = -Infinity;
   #isFinished = false;

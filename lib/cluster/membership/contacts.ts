@@ -94,6 +94,11 @@ export class Contacts {
     return this.#nowMs - contactMs > SAVED_AFTER_MS && !this.#guessed.has(id) ? contactMs : undefined;
   }
 
+  /** A guessed time was ahead, and so are the contacts that were recorded under it. */
+  onGuessCorrected(wallMs: number): void {
+    for (const [key, contactMs] of this.#contactsMs) this.#contactsMs.set(key, Math.min(contactMs, wallMs));
+  }
+
   onTick({ wallMs }: Now, isTimeCertain: boolean): void {
     this.#nowMs = wallMs;
     const holders = new Map(this.holders.map((holder) => [holder.id || holder.name, holder]));

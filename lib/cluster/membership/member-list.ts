@@ -101,7 +101,7 @@ export class MemberList {
     const { id, name, instance, address } = this.#own();
     const belongs = this.#hasLeft ? "left" : "here";
     const ownRow: GossipMember = { id, name, instance, version: this.#version, belongs, hasJoined: this.#hasJoined, addresses: [address] };
-    const others = this.saved.map(({ goneMs: _, contactMs: _contact, isDormant: _dormant, ...row }) => {
+    const others = this.saved.map(({ goneMs: _, contactMs: _contact, isDormant: _dormant, isSpoke: _spoke, ...row }) => {
       const route = routeOf(row.id);
       return route === undefined ? row : { ...row, addresses: mergeAddresses([...row.addresses.slice(0, 1), route], row.addresses) };
     });

@@ -1,7 +1,7 @@
 /** One peer as this node sees it: its addresses, its liveness and its last summary. */
 import type { Extras, Unfit } from "../../core/wire/extras.ts";
 import type { Summary } from "../../core/wire/message.ts";
-import type { Wholeness } from "../../core/wire/wholeness.ts";
+import type { FillState } from "../../core/wire/fill-state.ts";
 
 const NEAR_MS_MAX = 10;
 
@@ -61,8 +61,8 @@ export class ClusterMember {
   #shortestMs = Infinity;
   #roundTrips = 0;
   summary: Summary | undefined;
-  /** What it has last said. Undefined if it runs 0.9.0 or older, or if both nodes are whole. */
-  wholeness: Wholeness | undefined;
+  /** What it has last said. Undefined if it runs 0.9.0 or older, or if both nodes are filled. */
+  fillState: FillState | undefined;
   /** This node waits for its data (../maintenance/full-share.ts), so it is not forgotten after a long outage. */
   isSource = false;
   /** The number of consecutive comparisons in which the summaries differed. */
@@ -79,6 +79,8 @@ export class ClusterMember {
   /** When the last ping that it has answered was sent, and what that pong said against its copy. */
   answeredPingMs = -Infinity;
   unfit: Unfit | undefined;
+  /** From its last ping (`Extras`). */
+  refusedBytes: number | undefined;
   /** When it was last pinged because it had closed its connection. */
   hungUpMs = -Infinity;
   lastSeenMs = -Infinity;

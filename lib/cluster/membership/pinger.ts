@@ -11,6 +11,7 @@ import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { sameSummary, type Message, type Ping, type Summary } from "../../core/wire/message.ts";
 import { addressOf, dialledAt, isBorrowed } from "../../core/peer-routes.ts";
+import { NOT_POLLING } from "../../core/wire/transport.ts";
 import { Discovery } from "./discovery.ts";
 import type { ClusterMember } from "./member.ts";
 import { idsOf, type Membership } from "./membership.ts";
@@ -115,6 +116,7 @@ export class Pinger {
     if (member === undefined) return { outputs, pullFrom: undefined };
     member.lastSeenMs = now.monotonicMs;
     member.isHub = ping.isPolled === true;
+    member.refusedBytes = ping.extras?.refusedBytes;
     if (member.instance !== ping.instance || !member.isUp) return { outputs, pullFrom: undefined };
     return { outputs, pullFrom: this.#compare(member, ping, mine, outputs, now) ? member : undefined };
   }
@@ -205,8 +207,9 @@ export class Pinger {
     member.ping = undefined;
     if (member.onRouteFailed()) return [this.#pings.send(member, mine(), now)];
     member.detector.onRefused();
-    member.whyDown = why;
-    const outputs = this.#statuses.update(member, why, now);
+    // That a spoke cannot be dialled is normal, and says nothing about its process.
+    member.whyDown = member.isSpoke && !member.listed ? NOT_POLLING : why;
+    const outputs = this.#statuses.update(member, member.whyDown, now);
     if (member.needsAnotherPing) outputs.push(this.#pings.send(member, mine(), now));
     return [...outputs, ...this.discovery.learn(mine, now)];
   }

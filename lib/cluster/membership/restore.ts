@@ -1,4 +1,5 @@
 /** What a node saves about its members, and how the next run adds them to the configured peers. */
+import { addressOf, polledRoute } from "../../core/peer-routes.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Remembered, SavedMember } from "../../core/wire/member-gossip.ts";
 import { MESSAGES } from "../../core/wire/message.ts";
@@ -9,7 +10,7 @@ import { hasAnswered, memberOfRow } from "./relays.ts";
 
 /** `contactMs`: see contacts.ts. */
 export function rowToSave(membership: Membership, saved: SavedMember, contactMs: number | undefined): SavedMember {
-  const { contactMs: _contact, isDormant: wasDormant, ...row } = saved;
+  const { contactMs: _contact, isDormant: wasDormant, isSpoke: wasSpoke, ...row } = saved;
   const member = membership.findNode({ id: row.id, instance: "" });
   // A peer that has pinged this node but not answered it yet is known only by its address.
   const isPinged = member !== undefined || row.addresses.some((address) => membership.find(address)?.id === "");
@@ -20,15 +21,17 @@ export function rowToSave(membership: Membership, saved: SavedMember, contactMs:
     ...row,
     ...(storesMembers !== undefined && { storesMembers, storesStreams, storesGroups }),
     ...(contactMs !== undefined && { contactMs }),
+    ...((member?.isSpoke ?? wasSpoke) === true && { isSpoke: true }),
     ...(row.belongs === "here" && !row.hasJoined && !isPinged && isSilent && { isDormant: true }),
   };
 }
 
 /** Differs whenever the state must be saved again. */
 export function changesIn({ cluster, members, configured }: Remembered): string {
-  const rows = members.map(({ id, version, belongs, storesMembers, storesStreams, storesGroups, contactMs, isDormant, isCapable }) =>
-    [id, version, belongs, storesMembers, storesStreams, storesGroups, contactMs, isDormant, isCapable].join(),
-  );
+  const rows = members.map((row) => {
+    const abilities = [row.storesMembers, row.storesStreams, row.storesGroups, row.isCapable];
+    return [row.id, row.version, row.belongs, ...abilities, row.contactMs, row.isDormant, row.isSpoke].join();
+  });
   return [JSON.stringify(configured), ...cluster.ids, String(cluster.isAlone), ...rows].join();
 }
 
@@ -45,13 +48,16 @@ export function restoreMembers(membership: Membership, rows: readonly SavedMembe
     membership.remove(member);
   }
   const moves = configured.saved.filter((record) => record.fate === "moved").filter(({ address }) => !used.has(address));
-  for (const { id, name, addresses } of here) {
+  for (const { id, name, addresses, isSpoke = false } of here) {
     const ownMoves = moves.filter((move) => move.id === id);
     const known = [...addresses, ...ownMoves.map(({ address }) => address)];
     const listed = known.map((address) => membership.find(address)).find((member) => member?.id === "");
-    const member = listed ?? addresses.map((address) => membership.learn(address, now.wallMs)).find((learned) => learned !== undefined);
+    const learn = (address: string) => membership.learn(address, now.wallMs);
+    const addressed = listed ?? addresses.map(learn).find((learned) => learned !== undefined);
+    // Spokes often share one address.
+    const member = addressed ?? (isSpoke && addresses.length > 0 ? learn(polledRoute(addressOf(addresses[0]!), id)) : undefined);
     if (member === undefined) continue;
-    Object.assign(member, { id, name });
+    Object.assign(member, { id, name, isSpoke });
     member.lastSeenMs = now.monotonicMs;
     for (const address of addresses) membership.addRoute(member, address);
     for (const { address, to } of ownMoves) restoreMove(membership, member, address, to);

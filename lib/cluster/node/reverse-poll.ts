@@ -21,7 +21,7 @@ import type { MemberView } from "../../core/interface/status.ts";
 import { entriesBytes } from "../../core/wire/frame.ts";
 import { addressOf, isPolledRoute, polledRoute } from "../../core/peer-routes.ts";
 import { arrivalMsMax, HOLD_MS_MAX } from "../../core/wire/slow-links.ts";
-import { WAIT_MS, type Transport } from "../../core/wire/transport.ts";
+import { NOT_POLLING, WAIT_MS, type Transport } from "../../core/wire/transport.ts";
 import type { Replica } from "../replica/replica.ts";
 import { Poller, type Answer } from "./poller.ts";
 
@@ -114,7 +114,7 @@ export class ReversePolling implements Transport {
     if (message.kind === "ping") setBounded(this.#pings, to, message);
     poller?.send(message, this.#nowMs);
     if (!isPolledRoute(to) && (poller === undefined || message.kind === "ping")) this.#deps.transport.send(to, message);
-    else if (poller === undefined) this.#deps.node.unreachable(to, "it has stopped polling this node");
+    else if (poller === undefined) this.#deps.node.unreachable(to, NOT_POLLING);
   }
 
   /** Handles the reply to a message that was sent directly. */

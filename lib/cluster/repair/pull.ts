@@ -72,6 +72,8 @@ interface Page {
 export class Pull {
   /** The error of the first entry that was rejected without aborting the repair. */
   refused: ConcordError | undefined;
+  /** The size of the entries for which the disk had no space. */
+  unstoredBytes = 0;
   /** An operator has overridden the removal guard: values that the peer no longer holds are dropped here too. */
   acceptsRemovals = false;
   mirror: Mirror | undefined;
@@ -290,6 +292,7 @@ export class Pull {
     } catch (error) {
       if (!(error instanceof ConcordError) || !NON_FATAL_FAULTS.has(faultOf(error))) throw error;
       this.refused ??= error;
+      if (error.message === REFUSED_AS_FULL) this.unstoredBytes += entry.key.length + entry.record.length;
       // A key that is here has concurrent values which fit on no node. It would not help to wait for those.
       if (error.message === REFUSED_AS_FULL || this.#store.read(entry.key).length === 0) this.#counts.refused++;
     }

@@ -13,6 +13,7 @@ import { sameSummary, type RepairAnswer, type Summary, type RepairRequest } from
 import type { Output, RepairProgress, RepairReceipt } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
+import { FullDiskPause } from "./full-pause.ts";
 import { Receipts } from "./handoff.ts";
 import { hintOf } from "./strategy.ts";
 import { Pull, type Mirror, type PullOptions, type PullResult } from "./pull.ts";
@@ -31,6 +32,8 @@ export interface PullerOptions extends PullOptions {
   readonly sources?: () => RepairSources | undefined;
   /** How many values the peer held at its last ping. */
   readonly countOf?: (peer: string) => number | undefined;
+  /** Whether this node is a spoke of the peer. */
+  readonly isHub?: (peer: string) => boolean;
 }
 
 /** The repair is aborted after this many attempts for one page. */
@@ -134,6 +137,7 @@ export class Puller {
   /** When a repair last got a part of a response, or did local work. */
   advancedMs = -Infinity;
   #isPaused = false;
+  readonly #fullPause: FullDiskPause;
   readonly #pageSize = new PageSize();
   #endedCount = 0;
   /** A `continue` output is outstanding. */
@@ -142,6 +146,7 @@ export class Puller {
   constructor(store: Store, options: PullerOptions, random: Random, nextExchange: () => number, sketches?: Sketches) {
     this.#store = store;
     this.#sketches = sketches;
+    this.#fullPause = new FullDiskPause(store.reader);
     this.#options = options;
     this.#random = random;
     this.#nextExchange = nextExchange;
@@ -399,6 +404,7 @@ export class Puller {
     for (const [peer, { notBeforeMs, summary, isManual, acceptsRemovals = false, isUrgent = false }] of this.#scheduled) {
       if (notBeforeMs > now.monotonicMs || (!isUrgent && (this.#served.get(peer) ?? 0) > now.monotonicMs)) continue;
       if (!isManual && this.#waitsForCatchUp(peer, now)) continue;
+      if (!isManual && this.#options.isHub?.(peer) === true && this.#fullPause.isOn(now)) continue;
       if (this.#catchingUp.has(peer)) this.#catchingUp.set(peer, now.monotonicMs);
       this.#scheduled.delete(peer);
       this.#postponed.delete(peer);
@@ -495,6 +501,7 @@ export class Puller {
     if (result === "joined" || result === "behind") this.#failures.delete(peer);
     else this.#failures.set(peer, (this.#failures.get(peer) ?? 0) + 1);
     if (result === "behind" && pull.mirror !== undefined) this.schedule(peer, pull.hasRewound, now);
+    if (this.#options.isHub?.(peer) === true) this.#fullPause.onRepairEnded(pull.unstoredBytes, now);
     this.stalls.onEnded(peer, result, why ?? pull.refused?.message);
     return [...refused, this.#ended({ peer, ...pull.counts, result, tookMs: now.monotonicMs - startedMs, endedMs: now.wallMs })];
   }

@@ -22,6 +22,15 @@ export interface SweepOptions {
   readonly sweepMax: number;
 }
 
+interface SweeperDeps {
+  readonly store: Store;
+  readonly pusher: Pusher;
+  readonly options: SweepOptions;
+  readonly collections: CollectionSweep;
+  readonly unswept: ReadonlySet<EntryKey>;
+  readonly time: { floorMs(now: Now): number | undefined };
+}
+
 /** Upper bound for that raised limit. */
 const WRITTEN_MAX = 5_000;
 
@@ -32,6 +41,7 @@ export class Sweeper {
   readonly #pusher: Pusher;
   readonly #options: SweepOptions;
   readonly #collections: CollectionSweep;
+  readonly #time: SweeperDeps["time"];
   readonly #isKept: (key: EntryKey) => boolean;
   #sweptMs = -Infinity;
   #mayExpire = false;
@@ -42,7 +52,8 @@ export class Sweeper {
   /** This node's write counter after the last slice. */
   #counter = 0;
 
-  constructor(store: Store, pusher: Pusher, options: SweepOptions, collections: CollectionSweep, unswept: ReadonlySet<EntryKey>) {
+  constructor({ store, pusher, options, collections, unswept, time }: SweeperDeps) {
+    this.#time = time;
     this.#isKept = (key) => unswept.has(ownerOf(key));
     this.#collections = collections;
     this.#store = store;
@@ -92,7 +103,9 @@ export class Sweeper {
     // With one history, only the primary writes.
     if (!hasIncarnationCapacity(this.#store) || this.#store.history?.isLeading === false) return [];
     const slice = new Slice(this.#store.options.stopwatch, Math.max(1, limit / this.#options.sweepMax));
-    const changes = this.#mayExpire ? this.#store.sweep(now.wallMs, limit, now.wallMs, this.#isKept, slice) : [];
+    const { floor, foreignRows } = this.#store;
+    floor.set(this.#time.floorMs(now), now.wallMs);
+    const changes = this.#mayExpire ? this.#store.sweep(Math.min(now.wallMs, floor.ms), limit, now.wallMs, this.#isKept, slice) : [];
     // A full slice may remove fewer than `limit` values, because some were replaced before they expired.
     const outputs: Output[] = [];
     for (const { key, entry } of changes) this.#pusher.add(key, entry.gone, outputs);
@@ -100,7 +113,7 @@ export class Sweeper {
     for (const { key, gone } of collections.entries) this.#pusher.add(key, gone, outputs);
     const siblings = changes.length + collections.entries.length;
     this.#isBehind = 2 * siblings >= limit || slice.isOver || collections.hasMore;
-    if (this.#store.foreignRows.takeHasMore()) this.#isBehind = true;
+    for (const rows of [foreignRows, floor.ownRows]) if (rows.takeHasMore()) this.#isBehind = true;
     this.#counter = this.#store.counter;
     if (siblings === 0) return collections.questions;
     return [

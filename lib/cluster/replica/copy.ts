@@ -96,7 +96,8 @@ export class Copy {
     this.sketches = new Sketches(store);
     this.#sketchBuilder = new SketchBuilder(this.sketches);
     this.scrubber = new Scrubber(store, this.sketches, now);
-    this.puller = new Puller(store, options, random, nextExchange, this.sketches);
+    const isHub = (peer: string): boolean => membership.find(peer)?.isHub === true;
+    this.puller = new Puller(store, { ...options, isHub }, random, nextExchange, this.sketches);
     this.postponement = new Postponement(store, options, () => membership.members().every(({ isUp }) => isUp));
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
@@ -106,7 +107,7 @@ export class Copy {
     this.#proof = new RemovalProof({ store, contacts, horizons, peers, nextExchange, timeoutMs: options.copiesTimeoutMs });
     const hasSpokes = () => membership.members().some(({ isSpoke }) => isSpoke);
     this.collectionSweep = new CollectionSweep(store, this.#proof, options.pingEveryMs, hasSpokes);
-    this.#sweeper = new Sweeper(store, this.pusher, options, this.collectionSweep, unswept);
+    this.#sweeper = new Sweeper({ store, pusher: this.pusher, options, collections: this.collectionSweep, unswept, time });
     this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
     this.freeze = new Freeze(random);
     const { sketches, puller, postponement, comparer, freeze } = this;

@@ -19,7 +19,7 @@ import type { Store } from "../../core/store/store.ts";
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { Unfit } from "../../core/wire/extras.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
-import { WHOLE } from "../../core/wire/wholeness.ts";
+import { FILLED } from "../../core/wire/fill-state.ts";
 import { createStaticMembership, type CreateMembership, type Membership } from "../membership/membership.ts";
 import type { PingerOptions } from "../membership/ping-sender.ts";
 import { PrimaryMode } from "../primary/primary-mode.ts";
@@ -68,7 +68,7 @@ export class Replica {
   /** The node is about to stop, and says so in its pongs. */
   isStopping = false;
   /** Sent in its pings and pongs. Set by ../maintenance/filling.ts. */
-  wholeness = WHOLE;
+  fillState = FILLED;
   /** Sweeps pass over these keys, while a long read needs their expired members. */
   readonly unswept = new Set<EntryKey>();
   readonly #older: OlderPeers;
@@ -95,7 +95,8 @@ export class Replica {
     const { self, membership } = this;
     const members = new MemberExchange({ self, membership, random, isNew: () => plan.isNew(), peering }, options, now);
     this.members = members;
-    this.time = new TimeExchange(time, membership, instance, (at) => (this.primary?.route(at.monotonicMs) ?? "here") === "here");
+    const decides = (at: Now): boolean => (this.primary?.route(at.monotonicMs) ?? "here") === "here";
+    this.time = new TimeExchange(time, { membership, contacts: members.contacts, instance, decides });
     const oneHistory = () => (this.primary?.oneHistory?.hasBegun === true ? this.primary.oneHistory : undefined);
     const shared = { self, membership, members, options: { ...options, sources: oneHistory, rights: oneHistory }, nextExchange };
     const voterExtras = () => this.primary?.voterExtras;
@@ -169,9 +170,16 @@ export class Replica {
     const outputs = this.placement.step(input, sender, now, () =>
       primary === undefined ? this.#dispatch(input, sender ?? "", now) : this.#dispatchWith(primary, input, sender ?? "", now),
     );
-    const withWholeness = this.#withWholeness(outputs, input);
-    const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(withWholeness)), now);
-    return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers), now, input), now);
+    return this.#piggyback(this.#peers.addressed(this.#withOneContinue(outputs)), input, now);
+  }
+
+  /** Each part adds its fields to the outgoing pings and pongs. */
+  #piggyback(addressed: Output[], input: Input, now: Now): Output[] {
+    let outputs = this.#withFillState(addressed, input);
+    outputs = this.members.withMembers(outputs, now);
+    outputs = this.#peers.reports.withReport(outputs);
+    outputs = this.placement.withExtras(outputs, now, input);
+    return this.time.withTime(outputs, now);
   }
 
   /** Call after the last input of a write batch. Pushes the new writes, in one message per peer. */
@@ -243,12 +251,20 @@ export class Replica {
       case "report":
         return this.#peers.setReport(input.text, now);
       case "tick":
-        this.time.onTick(now);
-        this.members.contacts.onTick(now, this.time.isCertain(now));
+        this.#tickTime(now);
         return [...this.#peers.onTick(now), ...this.placement.onTick(now)];
       default:
         return this.placement.onInput(input, now);
     }
+  }
+
+  #tickTime(now: Now): void {
+    const { time, members, primary, placement } = this;
+    const { wallMs, hasFallenBack, isConfirmedByPeer } = time.onTick(now);
+    members.contacts.onTick(now, time.isCertain(now));
+    if (hasFallenBack) members.contacts.onGuessCorrected(wallMs);
+    // With a primary, or on a single node, timestamps are fencing numbers and must never fall.
+    if (isConfirmedByPeer && primary === undefined) for (const { store } of placement.copies) store.stamps.dropIfFarAhead(wallMs);
   }
 
   #stepWrite(input: WriteInput, now: Now): Output[] {
@@ -292,14 +308,14 @@ export class Replica {
     }
   }
 
-  /** Only a marked node needs to know that a peer is whole, so pings between whole nodes do not grow. A first ping has no extras. */
-  #withWholeness(outputs: Output[], input: Input): Output[] {
-    const { wholeness } = this;
-    if (!wholeness.isWhole) return withPingExtras(outputs, () => ({ wholeness }));
+  /** Only a marked node needs to know that a peer is filled, so pings between filled nodes do not grow. A first ping has no extras. */
+  #withFillState(outputs: Output[], input: Input): Output[] {
+    const { fillState } = this;
+    if (!fillState.isFilled) return withPingExtras(outputs, () => ({ fillState }));
     if (input.type !== "message" || input.message.kind !== "ping") return outputs;
     const { extras } = input.message;
-    if (extras !== undefined && extras.wholeness === undefined) return outputs;
-    return withPingExtras(outputs, ({ type }) => (type === "reply" ? { wholeness } : {}));
+    if (extras !== undefined && extras.fillState === undefined) return outputs;
+    return withPingExtras(outputs, ({ type }) => (type === "reply" ? { fillState } : {}));
   }
 
   #withUnfit(outputs: Output[]): Output[] {
@@ -318,7 +334,7 @@ export class Replica {
   #afterPing(ping: Ping, now: Now): Output[] {
     const member = this.membership.findNode({ id: "", instance: ping.instance });
     if (member?.isUp !== true) return [];
-    if (ping.kind === "pong" || ping.extras?.wholeness !== undefined) member.wholeness = ping.extras?.wholeness;
+    if (ping.kind === "pong" || ping.extras?.fillState !== undefined) member.fillState = ping.extras?.fillState;
     this.primary?.onPing(ping, member, now);
     return this.placement.onPing(ping, member, now);
   }

@@ -2,26 +2,42 @@
  * Clock synchronisation. Values expire by a time that all nodes share (lib/core/time). This module adds the node's time to each ping
  * and pong, and collects the peers' times from their pongs.
  */
+import { STAMP_AHEAD_MAX_MS } from "../../core/data/time.ts";
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
+import type { Contacts } from "../membership/contacts.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { withPingExtras } from "./ping-extras.ts";
 
+interface TimeDeps {
+  readonly membership: Membership;
+  readonly contacts: Pick<Contacts, "holders">;
+  readonly instance: string;
+  /** False while another node is the one to remove expired values. */
+  readonly decides: (now: Now) => boolean;
+}
+
+interface TimeAtTick {
+  /** Unlike the batch's `now`, this includes a correction that a pong has just brought. */
+  readonly wallMs: number;
+  /** A guess has been replaced by a much earlier time. */
+  readonly hasFallenBack: boolean;
+  readonly isConfirmedByPeer: boolean;
+}
+
 export class TimeExchange {
   readonly #time: ClusterTime | undefined;
-  readonly #membership: Membership;
-  readonly #instance: string;
-  readonly #decides: (now: Now) => boolean;
+  readonly #deps: TimeDeps;
+  /** The time at the last tick, or 0 if that was no guess. */
+  #guessedMs = 0;
 
-  /** `time`: undefined if the machine's own clock is used. `decides`: false while another node is the one to remove expired values. */
-  constructor(time: ClusterTime | undefined, membership: Membership, instance: string, decides: (now: Now) => boolean) {
-    this.#decides = decides;
+  /** `time`: undefined if the machine's own clock is used. */
+  constructor(time: ClusterTime | undefined, deps: TimeDeps) {
     this.#time = time;
-    this.#membership = membership;
-    this.#instance = instance;
+    this.#deps = deps;
   }
 
   /**
@@ -32,20 +48,33 @@ export class TimeExchange {
     const { extras } = message;
     // If only the peer can open connections, its data arrives before any pong.
     if (message.kind !== "ping" && message.kind !== "pong") this.#time?.onPeerValues();
-    if (message.kind !== "pong" || extras?.time === undefined || message.instance === this.#instance) return;
-    const ping = this.#membership.find(from)?.ping;
+    if (message.kind !== "pong" || extras?.time === undefined || message.instance === this.#deps.instance) return;
+    const ping = this.#deps.membership.find(from)?.ping;
     if (ping?.exchange !== message.exchange) return;
     const { instance } = message;
+    if (extras.floorMs !== undefined) this.#time?.onPeerFloor(extras.floorMs, now.monotonicMs);
     this.#time?.onReport(extras.id ?? instance, instance, extras.time, ping.sentMs, now.monotonicMs);
   }
 
-  onTick(now: Now): void {
-    this.#time?.onTick(1 + this.#membership.members().length, now.monotonicMs);
+  onTick(now: Now): TimeAtTick {
+    const time = this.#time;
+    const { membership, contacts } = this.#deps;
+    // A node that has stopped pinging its last member is still no single node.
+    time?.onTick(1 + (membership.members().length || Math.min(1, contacts.holders.length)), now.monotonicMs);
+    const wallMs = this.#presentMs(now);
+    const hasFallenBack = this.#guessedMs - wallMs > STAMP_AHEAD_MAX_MS;
+    this.#guessedMs = time?.isGuessed === true ? wallMs : 0;
+    return { wallMs, hasFallenBack, isConfirmedByPeer: time?.isConfirmedByPeer === true };
+  }
+
+  /** Undefined unless the time is a guess, and has a floor. */
+  floorMs({ monotonicMs }: Now): number | undefined {
+    return this.#time?.floorMs(monotonicMs);
   }
 
   /** Whether it is for this node to remove expired values, and the time is certain enough. */
   mayRemove(now: Now): boolean {
-    return this.#decides(now) && this.isCertain(now);
+    return this.#deps.decides(now) && this.isCertain(now);
   }
 
   isCertain({ monotonicMs }: Now): boolean {
@@ -57,7 +86,7 @@ export class TimeExchange {
    * enabled removal and shown that `now` was ahead.
    */
   forRemoving(now: Now): Now {
-    const wallMs = Math.floor(this.#time?.report(now.monotonicMs).ms ?? now.wallMs);
+    const wallMs = this.#presentMs(now);
     return wallMs < now.wallMs ? { ...now, wallMs } : now;
   }
 
@@ -74,6 +103,12 @@ export class TimeExchange {
   /** Adds the time to outgoing pings and pongs. */
   withTime(outputs: Output[], now: Now): Output[] {
     const time = this.#time;
-    return time === undefined ? outputs : withPingExtras(outputs, () => ({ time: time.report(now.monotonicMs) }));
+    return time === undefined
+      ? outputs
+      : withPingExtras(outputs, () => ({ time: time.report(now.monotonicMs), floorMs: this.floorMs(now) }));
+  }
+
+  #presentMs({ monotonicMs, wallMs }: Now): number {
+    return Math.floor(this.#time?.report(monotonicMs).ms ?? wallMs);
   }
 }

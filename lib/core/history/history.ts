@@ -1,11 +1,11 @@
 /**
  * Where a voter's copy stands in the history of the primaries, and the way back to that point (lib/cluster/primary/VOTERS.md).
  *
- * A copy is whole while its digests equal those of its point, and otherwise torn: a cut push or a repair has brought a part of a later
+ * A copy is intact while its digests equal those of its point, and otherwise torn: a cut push or a repair has brought a part of a later
  * state. The batch that leaves it torn also stores the old entries and the old context, so that it can always undo.
  *
  *     without-point ──take──► following ◄──stopLeading── leading
- *           │  ▲                 │  └────────lead (whole)───►▲
+ *           │  ▲                 │  └────────lead (intact)──►▲
  *           │  └───dropPoint─────┘                           │
  *           └──────────────lead, after beginAnew─────────────┘
  */
@@ -239,7 +239,7 @@ export class History {
     return (this.#undoSize ??= new UndoSize()).measureSome(this.#overlay);
   }
 
-  /** Frees some undo rows, and returns whether more remain to be freed. A whole copy needs none of them. */
+  /** Frees some undo rows, and returns whether more remain to be freed. An intact copy needs none of them. */
   sweepSome(): boolean {
     if (this.#sweepFrom === undefined || this.isTorn) return false;
     for (let bytes = 0; this.#sweepFrom !== undefined && bytes < SWEEP_BYTES;) {

@@ -56,7 +56,7 @@ export function writtenAt(ms: number | undefined, latest: Stamp): Stamp {
   return ms === undefined || ms <= 0 || ms >= latest.ms ? latest : { ms: Math.floor(ms), tick: 0 };
 }
 
-/** A hybrid logical clock for write timestamps. It never runs backwards. */
+/** A hybrid logical clock for write timestamps. It runs backwards only by `dropIfFarAhead`. */
 export class Stamps {
   #latest: Stamp;
   #tickMax = TICK_MAX;
@@ -78,6 +78,11 @@ export class Stamps {
   continueAfter(ms: number): void {
     this.#latest = { ms: Math.max(ms, this.#latest.ms) + 1, tick: 0 };
     this.#tickMax = FENCE_TICKS - 1;
+  }
+
+  /** After a write under a wrong clock, the node would otherwise win every conflict until that time comes. */
+  dropIfFarAhead(nowMs: number): void {
+    if (isFarAhead(this.#latest, nowMs)) this.#latest = { ms: nowMs, tick: 0 };
   }
 
   /** Advances the clock past a received timestamp, so that later writes sort after it. */

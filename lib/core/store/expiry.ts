@@ -5,7 +5,7 @@
  *   this node       12:00        12:00
  *   another node    12:00        13:00    (SWEEP_FOREIGN_AFTER_MS later)
  *
- * Every node takes the rows up to the current time from `DueSiblings`. A primary also looks an hour ahead, with `ForeignRows`.
+ * Every node takes the rows up to the current time from `DueSiblings`. A primary also looks an hour ahead, with `IndexCursor`.
  * So does a hub, but only in the index of the collections.
  */
 import { dotKey, dotOfKey, type Dot } from "../data/dot.ts";
@@ -46,9 +46,10 @@ export function findRow(reader: StorageReader, expected: StorageKey, rowAt: (del
 
 /**
  * A primary is the only node that removes expired values, so it cannot leave those of other writers for an hour. Their rows lie an hour
- * ahead in the index, among the rows of its own values that expire then. This cursor passes each of those rows once.
+ * ahead in the index, among the rows of its own values that expire then. This cursor passes each of those rows once. Another one serves a
+ * node whose time is a guess (floor.ts).
  */
-export class ForeignRows {
+export class IndexCursor {
   readonly #reader: StorageReader;
   /** Whether this node is, or has been, a primary. Other nodes visit only an index that they have restarted. */
   #isActive = false;

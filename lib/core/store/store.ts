@@ -27,7 +27,8 @@ import { checkJoinCapacity } from "./capacity.ts";
 import { contentHash, type Digest, type DigestKey } from "../data/digest.ts";
 import { dotOfKey, includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { DuplicateCount } from "./duplicates.ts";
-import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
+import { IndexCursor, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
+import { SweepFloor } from "./floor.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, holds, isExpired, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
 import { expiredCopies } from "../data/touched.ts";
@@ -41,10 +42,12 @@ import { DamagedRecordError } from "../rows/damaged.ts";
 import { KEPT_BYTES, Overlay } from "../rows/overlay.ts";
 import { RecentDeletions } from "./recent.ts";
 import type { RecentRemovals } from "./removals.ts";
-import type { StorageBatch, StorageKey, StorageReader, Random } from "../ports.ts";
+import type { StorageBatch, StorageKey, StoragePage, StorageReader, Random } from "../ports.ts";
 import { Tally, type Totals } from "../data/tally.ts";
 import { ContextHash } from "../data/context-hash.ts";
 import type { Slice, Stopwatch } from "../pace.ts";
+
+type Row = StoragePage["rows"][number];
 
 export class Store {
   readonly options: StoreOptions;
@@ -63,7 +66,8 @@ export class Store {
   readonly recentRemovals: RecentRemovals;
   readonly stamps: Stamps;
   readonly touches: TouchState;
-  readonly foreignRows: ForeignRows;
+  readonly foreignRows: IndexCursor;
+  readonly floor: SweepFloor;
   readonly collections: DerivedRows;
   readonly duplicates: DuplicateCount;
   readonly removals = new RemovalGuard();
@@ -111,7 +115,8 @@ export class Store {
     this.stamps = new Stamps(meta?.stamp);
     this.#live = new LiveSet(this.#overlay, this.tally, options.name, meta === undefined, options.budget);
     this.recentRemovals = this.#live.recentRemovals;
-    this.foreignRows = new ForeignRows(this.#overlay);
+    this.foreignRows = new IndexCursor(this.#overlay);
+    this.floor = new SweepFloor(this.#overlay, this);
     this.touches = new TouchState(this.#overlay, options.budget);
     if (options.history === "keep") this.keepHistory();
   }
@@ -350,6 +355,16 @@ export class Store {
       slice?.spend(siblings.reduce((sum, { value }) => sum + value.length, 0));
       return siblings;
     };
+    // Returns false if the row must be visited again.
+    const removeIfExpired = (row: Row, beforeMs: number): boolean => {
+      if (slice?.isOver === true) return false;
+      const key = keyOfRow(row.value);
+      const dot = dotOfKey(dotAtEnd(row.key));
+      const isDue = read(key).some((sibling) => sameDot(sibling.dot, dot) && sibling.expiresAtMs <= beforeMs);
+      if (isDue && isKept?.(key) === true) return false;
+      if (isDue) changes.push(this.remove(key, [dot], nowMs)!);
+      return true;
+    };
     try {
       this.#live.due.take(expiredBeforeMs, limit, ({ key, dot }) => {
         if (slice?.isOver === true || isKept?.(key) === true) return false;
@@ -358,15 +373,11 @@ export class Store {
         this.#touch();
         return true;
       });
-      this.foreignRows.take(EXPIRY, expiryAfter(expiredBeforeMs + SWEEP_FOREIGN_AFTER_MS), limit - changes.length, (row) => {
-        if (slice?.isOver === true) return false;
-        const key = keyOfRow(row.value);
-        const dot = dotOfKey(dotAtEnd(row.key));
-        const isDue = read(key).some((sibling) => sameDot(sibling.dot, dot) && sibling.expiresAtMs <= expiredBeforeMs);
-        if (isDue && isKept?.(key) === true) return false;
-        if (isDue) changes.push(this.remove(key, [dot], nowMs)!);
-        return true;
-      });
+      this.foreignRows.take(EXPIRY, expiryAfter(expiredBeforeMs + SWEEP_FOREIGN_AFTER_MS), limit - changes.length, (row) =>
+        removeIfExpired(row, expiredBeforeMs),
+      );
+      const visitOwn = (row: Row): boolean => !this.floor.isOwn(dotOfKey(dotAtEnd(row.key))) || removeIfExpired(row, nowMs);
+      if (this.floor.ms < nowMs) this.floor.ownRows.take(EXPIRY, expiryAfter(nowMs), limit - changes.length, visitOwn);
     } catch (error) {
       // Return the deletions made before the damaged record, so that peers and watchers receive them. The next sweep starts at that record
       // and throws.

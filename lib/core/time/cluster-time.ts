@@ -3,7 +3,7 @@
  *
  * It advances with the monotonic clock, so setting the system clock does not affect it. Time spent in suspend, and between two runs of the
  * process, is taken from the machine's uptime. Only after a reboot does a node have to guess from the system clock. It then corrects the
- * guess from its peers (time-votes.ts).
+ * guess from its peers (time-votes.ts). Until then its floor limits what it removes (../store/floor.ts).
  *
  * Nodes that agree within a second converge by slewing, and cluster time slews towards the majority of system clocks. The rate is at most
  * 1%, which also bounds the error of a time to live. This file reads no clock itself; all readings are passed in.
@@ -44,7 +44,7 @@ export interface ClusterTimeOptions {
 /** What this node takes the time to be without its peers. The vote compares the nodes' guesses when none of them is sure. */
 interface Guess {
   shiftMs: number;
-  /** Lower bound: the time cannot be earlier than the last saved time. */
+  /** Lower bound: the saved floor, or else the last saved time. */
   readonly leastShiftMs: number;
 }
 
@@ -62,6 +62,7 @@ export class ClusterTime {
   readonly #readBoot: () => BootReading;
   readonly #guess: Guess;
   readonly #peers = new PeerTimes();
+  #floorShiftMs: number | undefined;
 
   // The node's situation.
   readonly #startedMs: number;
@@ -87,7 +88,8 @@ export class ClusterTime {
     this.#bornMs = now.monotonicMs - start.ageMs;
     this.#clock = new SystemClock(now, boot, readBoot);
     this.#readBoot = readBoot;
-    this.#guess = { shiftMs: this.#shiftMs, leastShiftMs: (saved?.told.ms ?? 0) - now.monotonicMs };
+    this.#guess = { shiftMs: this.#shiftMs, leastShiftMs: (start.floorMs ?? saved?.told.ms ?? 0) - now.monotonicMs };
+    this.#floorShiftMs = start.floorMs === undefined ? undefined : start.floorMs - now.monotonicMs;
     this.#startedMs = now.monotonicMs;
     this.#startedEmpty = isEmpty;
     this.#tickedMs = now.monotonicMs;
@@ -121,6 +123,14 @@ export class ClusterTime {
     if (this.#peers.record(peer, instance, told, sentMs, monotonicMs)) this.#vote(monotonicMs);
   }
 
+  /** A new node takes the floor of a peer that is guessing too, so that it protects that peer's data. Call before `onReport`. */
+  onPeerFloor(floorMs: number, monotonicMs: number): void {
+    if (!this.isGuessed || this.#floorShiftMs !== undefined) return;
+    this.#floorShiftMs = floorMs - monotonicMs;
+    this.#saved = undefined;
+    this.#guessAgain();
+  }
+
   /** Call when values arrive from a peer, whose time may differ from this node's. */
   onPeerValues(): void {
     this.#hasPeerValues = true;
@@ -141,9 +151,24 @@ export class ClusterTime {
     return hasOnlyNewValues || !this.isGuessed || monotonicMs - this.#startedMs >= GUESS_MS;
   }
 
+  /** The real time is not earlier than this. Undefined if the time is no guess, or if none was ever confirmed. */
+  floorMs(monotonicMs: number): number | undefined {
+    return this.isGuessed && this.#floorShiftMs !== undefined ? Math.floor(monotonicMs + this.#floorShiftMs) : undefined;
+  }
+
+  get isConfirmedByPeer(): boolean {
+    return !this.isGuessed && this.#peers.size > 0;
+  }
+
   /** Whether the time is still based only on this machine's clock. */
   get isGuessed(): boolean {
     return this.#trust === TRUST.guessed;
+  }
+
+  /** Whether setting the system clock would change the time. Without a floor, a late change could remove live values. */
+  followsClock(monotonicMs: number): boolean {
+    const isJustStarted = !this.#startedEmpty && monotonicMs - this.#startedMs < GUESS_MS;
+    return this.isGuessed && (this.#floorShiftMs !== undefined || isJustStarted);
   }
 
   /** Whether this machine's clock agrees with most clocks. If so, any offset is an error of cluster time, which slewing corrects. */
@@ -161,7 +186,7 @@ export class ClusterTime {
     return this.#peers.clockAheadMs(peer, this.#shiftMs);
   }
 
-  /** How far cluster time has jumped to match the peers since the last call. */
+  /** How far cluster time has jumped since the last call. */
   takeStep(): number {
     const steppedMs = this.#steppedMs;
     this.#steppedMs = 0;
@@ -174,14 +199,13 @@ export class ClusterTime {
     const isFresh = saved !== undefined && monotonicMs - saved.atMs < KEEP_EVERY_MS && saved.trust === this.#trust;
     if (isFresh && Math.abs(saved.shiftMs - this.#shiftMs) < KEEP_ERROR_MS) return undefined;
     this.#saved = { shiftMs: this.#shiftMs, atMs: monotonicMs, trust: this.#trust };
-    return { told: this.report(monotonicMs), boot: this.#readBoot() };
+    return { told: this.report(monotonicMs), boot: this.#readBoot(), floorMs: this.floorMs(monotonicMs) };
   }
 
   #onJump({ suspendedMs, wasSet }: ClockJump, monotonicMs: number): void {
     if (suspendedMs > 0) this.#addUncounted(suspendedMs);
     if (!wasSet) return;
-    const isJustStarted = monotonicMs - this.#startedMs < GUESS_MS;
-    if (this.isGuessed && !this.#startedEmpty && isJustStarted) this.#guessAgain();
+    if (this.followsClock(monotonicMs)) this.#guessAgain();
     else if (this.#trust === TRUST.sure && this.#clusterSize > 1) this.#trust = TRUST.shaken;
   }
 
@@ -189,6 +213,7 @@ export class ClusterTime {
   #addUncounted(ms: number): void {
     this.#shiftMs += ms;
     this.#guess.shiftMs += ms;
+    if (this.#floorShiftMs !== undefined) this.#floorShiftMs += ms;
     this.#bornMs -= ms;
     this.#peers.pass(ms);
   }
@@ -198,7 +223,9 @@ export class ClusterTime {
     const guess = this.#guess;
     const runsOnOwnGuess = this.#shiftMs === guess.shiftMs;
     guess.shiftMs = Math.max(this.#clock.shiftMs, guess.leastShiftMs);
-    if (runsOnOwnGuess) this.#shiftMs = guess.shiftMs;
+    if (!runsOnOwnGuess && this.#floorShiftMs === undefined) return;
+    this.#steppedMs += guess.shiftMs - this.#shiftMs;
+    this.#shiftMs = guess.shiftMs;
   }
 
   #vote(monotonicMs: number): void {
@@ -214,7 +241,8 @@ export class ClusterTime {
 
   #voteWithPeers(monotonicMs: number): void {
     const nodes = Math.max(this.#clusterSize, 1 + this.#peers.size);
-    const verdict = judgeTime(this.#ownVote(monotonicMs), this.#peers.votes(this.#shiftMs, monotonicMs), nodes);
+    const floorAheadMs = this.#floorShiftMs === undefined ? undefined : this.#floorShiftMs - this.#shiftMs;
+    const verdict = judgeTime(this.#ownVote(monotonicMs), this.#peers.votes(this.#shiftMs, monotonicMs), nodes, floorAheadMs);
     // A trusted time that has won stays as it is: slewing corrects the rest.
     if (!verdict.isOurs || this.isGuessed) {
       this.#shiftMs += verdict.aheadMs;

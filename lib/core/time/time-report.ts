@@ -37,6 +37,8 @@ export interface SavedTime {
   readonly told: TimeReport;
   /** Read at the same moment. A process that restarts without a reboot computes the elapsed time from it. */
   readonly boot: BootReading;
+  /** Only while the time is a guess. */
+  readonly floorMs?: number | undefined;
 }
 
 /** One human-readable line. */
@@ -47,10 +49,10 @@ export function encodeSavedTime(saved: SavedTime): string {
 /** Undefined for invalid text. The node then behaves as on its first start. */
 export function decodeSavedTime(text: string): SavedTime | undefined {
   try {
-    const { told, boot } = JSON.parse(text) as SavedTime;
+    const { told, boot, floorMs } = JSON.parse(text) as SavedTime;
     const numbers = [told.ms, told.clockMs, told.guessMs, told.errorMs, told.ageMs, told.trust, boot.uptimeMs, boot.countedMs];
-    const isValid = numbers.every((number) => Number.isFinite(number)) && Object.values(TRUST).includes(told.trust);
-    return isValid ? { told, boot } : undefined;
+    const isValid = [...numbers, floorMs ?? 0].every((number) => Number.isFinite(number)) && Object.values(TRUST).includes(told.trust);
+    return isValid ? { told, boot, floorMs } : undefined;
   } catch {
     return undefined;
   }

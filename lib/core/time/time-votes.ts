@@ -8,6 +8,8 @@
  *   none runs ahead. Otherwise the time that has run longer wins, because more data was written under it.
  * - If all nodes are guessing (the whole cluster was off, or is new): a guess shared by a majority of all known nodes wins. Failing that,
  *   once all nodes have reported, the time that has run longer wins.
+ * - A node with a floor (time-at-start.ts) is stricter, because its cluster has data. It ignores guesses below the floor. Without a
+ *   majority, a guess that is over a minute from its own is neither followed nor confirmed: either clock may be the wrong one.
  */
 export const TRUST = {
   /** Taken from the system clock after a boot. */
@@ -27,6 +29,9 @@ const SAME_AGE_MS = 10_000;
 
 /** A time younger than this may still be a guess that a few nodes have copied. */
 const YOUNG_MS = 60_000;
+
+/** Clocks that nobody has set for months differ by less than this. */
+const NEAR_MS = 60_000;
 
 /** One node's report, relative to the local cluster time. */
 export interface Vote {
@@ -52,22 +57,24 @@ export interface Verdict {
   readonly isOurs: boolean;
 }
 
-/** `known`: the cluster size, including this node and nodes that have not reported. */
-export function judgeTime(ours: Vote, others: readonly Vote[], known: number): Verdict {
+/** `known`: the cluster size, including this node and nodes that have not reported. `floorAheadMs`: the floor minus the local time. */
+export function judgeTime(ours: Vote, others: readonly Vote[], known: number, floorAheadMs: number | undefined): Verdict {
   const all = [ours, ...others];
   const trust = Math.max(...all.map((vote) => vote.trust)) as Trust;
-  const trusted = all.filter((vote) => vote.trust === trust);
-  const isGuess = trust === TRUST.guessed;
-  const pool = isGuess ? trusted : establishedOf(trusted);
-  if (isGuess && known > 1) {
-    const guesses = pool.map((vote) => ({ ...vote, aheadMs: vote.guessAheadMs }));
-    const shared = agreeing(guesses);
-    if (2 * shared.length > known) return verdictOf(shared, TRUST.sure, ours);
-  }
+  if (trust === TRUST.guessed) return judgeGuesses(ours, all, known, floorAheadMs);
+  const pool = establishedOf(all.filter((vote) => vote.trust === trust));
   const majority = agreeing(pool);
-  const winners = 2 * majority.length > pool.length && !isGuess ? majority : leadersOf(pool, ours);
-  const isCertain = isGuess ? all.length >= known && known > 1 : all.length > 1;
-  return verdictOf(winners, isCertain ? TRUST.sure : trust, ours);
+  return verdictOf(2 * majority.length > pool.length ? majority : leadersOf(pool, ours), all.length > 1 ? TRUST.sure : trust, ours);
+}
+
+function judgeGuesses(ours: Vote, all: readonly Vote[], known: number, floorAheadMs: number | undefined): Verdict {
+  const asGuess = (vote: Vote): Vote => ({ ...vote, aheadMs: vote.guessAheadMs });
+  const shared = agreeing(all.filter(({ guessAheadMs }) => guessAheadMs >= (floorAheadMs ?? -Infinity) - NEAR_MS).map(asGuess));
+  if (known > 1 && 2 * shared.length > known) return verdictOf(shared, TRUST.sure, ours);
+  const isNear = (aheadMs: number): boolean => floorAheadMs === undefined || Math.abs(aheadMs - ours.guessAheadMs) <= NEAR_MS;
+  const pool = all.filter(({ aheadMs, guessAheadMs }) => isNear(aheadMs) && isNear(guessAheadMs));
+  const isCertain = known > 1 && pool.length >= known;
+  return verdictOf(pool.length > 0 ? leadersOf(pool, ours) : [asGuess(ours)], isCertain ? TRUST.sure : TRUST.guessed, ours);
 }
 
 /** The largest set of votes that agree. A tie goes to the earlier time. */

@@ -27,7 +27,7 @@ import { readFlags, readReach, readRecipients, writeFlags, writeReach, writeReci
 import { readRingReport, readZones, writeRingReport, writeZones, type RingReport, type ZoneEntry } from "./ring-report.ts";
 import { HOLD_MS_MAX } from "./slow-links.ts";
 import { readCopyReport, readVoterState, writeCopyReport, writeVoterState, type CopyReport, type VoterState } from "./voter-state.ts";
-import { readWholeness, writeWholeness, type Wholeness } from "./wholeness.ts";
+import { readFillState, writeFillState, type FillState } from "./fill-state.ts";
 
 export interface Extras {
   /** In a ping: the sender's persistent id. Eight random bytes, one per character, generated with its data folder. */
@@ -38,6 +38,8 @@ export interface Extras {
   readonly hasJustMet?: boolean | undefined;
   /** In a ping: the sender's time report. */
   readonly time?: TimeReport | undefined;
+  /** Beside a time that is a guess: the real time is not earlier than this. */
+  readonly floorMs?: number | undefined;
   /** In a ping: the highest message number that the sender can read (message.ts). The default is 7, as in 0.1.0. */
   readonly reads?: number | undefined;
   /** In a pong: the sender accepts counters as deltas in pushes (lib/core/policy/counter-delta.ts). */
@@ -81,7 +83,7 @@ export interface Extras {
   /** In a pong: why a node that stops must not rely on the sender's copy (lib/cluster/maintenance/stop-check.ts). */
   readonly unfit?: Unfit | undefined;
   /** In a marked node's pings, and in the pongs to them: whether the sender has been filled, and its sources. 0.9.0 does not say. */
-  readonly wholeness?: Wholeness | undefined;
+  readonly fillState?: FillState | undefined;
   /** In a ping: what the sender's server publishes to the other members (lib/cluster/replica/node-reports.ts). */
   readonly report?: NodeReport | undefined;
   /** In a ping of a partitioned node: its layout table and its copies. */
@@ -136,6 +138,8 @@ export interface Extras {
   readonly isPushing?: boolean | undefined;
   /** In a ping: the sender's repair has been bringing it entries for a while. */
   readonly isCatchingUp?: boolean | undefined;
+  /** In a ping: a proxy has refused the sender's request of this size to the receiver (lib/server/links/proxy-limits.ts). */
+  readonly refusedBytes?: number | undefined;
   /** In a reverse poll: the receiver may hold it for this long, instead of `WAIT_MS`. */
   readonly holdMs?: number | undefined;
   /** In a repair request: compress the answer. In the answer: it is compressed, and so are the pages that follow (frame.ts). */
@@ -181,6 +185,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   to: { number: 34, write: (writer, id) => writer.fixedChars(id), read: (reader) => reader.fixedChars(8) },
   hasJustMet: { number: 4, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   time: { number: 8, write: writeTime, read: readTime },
+  floorMs: { number: 9, write: (writer, ms) => writer.uint48(ms), read: (reader) => reader.uint48() },
   reads: { number: 16, write: (writer, reads) => writer.uint8(reads), read: (reader) => reader.uint8() },
   takesDeltas: { number: 17, write: (writer, takes) => writer.uint8(takes ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   storesMembers: { number: 18, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
@@ -221,12 +226,13 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   dotsPage: { number: 55, write: writeDotsPage, read: readDotsPage },
   mark: { number: 48, write: (writer, mark) => writer.fixedChars(mark), read: (reader) => reader.fixedChars(8) },
   unfit: { number: 50, write: (writer, why) => writer.uint8(UNFIT.indexOf(why)), read: (reader) => UNFIT[reader.uint8()] ?? UNFIT[0] },
-  wholeness: { number: 120, write: writeWholeness, read: readWholeness },
+  fillState: { number: 120, write: writeFillState, read: readFillState },
   reach: { number: 121, write: writeReach, read: readReach },
   capable: { number: 122, write: writeFlags, read: readFlags },
   relayTo: { number: 123, write: writeRecipients, read: readRecipients },
   isPushing: { number: 124, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   isCatchingUp: { number: 127, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  refusedBytes: { number: 119, write: (writer, bytes) => writer.uint32(bytes), read: (reader) => reader.uint32() },
   holdMs: { number: 125, write: (writer, ms) => writer.varint(ms), read: (reader) => reader.varint(HOLD_MS_MAX) },
   deflates: { number: 126, write: (writer, does) => writer.uint8(does ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   lost: {

@@ -85,6 +85,8 @@ export interface SavedMember extends GossipMember {
   readonly contactMs?: number | undefined;
   /** This node has stopped pinging it, because it was silent for long. It may still return with data. */
   readonly isDormant?: boolean | undefined;
+  /** It has polled this node, which cannot dial it. */
+  readonly isSpoke?: boolean | undefined;
 }
 
 /** A node that a backup names, because it may hold the same data. */
@@ -243,6 +245,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
         ...(storesGroups === true && { storesGroups }),
         ...(Number.isSafeInteger(contactMs) && contactMs! >= 0 && { contactMs }),
         ...(isDormant === true && { isDormant }),
+        ...(row.isSpoke === true && { isSpoke: true }),
         ...(row.isCapable === true && { isCapable: true }),
       };
     });

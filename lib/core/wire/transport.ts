@@ -15,7 +15,12 @@ export const WAIT_MS = 8_000;
 /** The HTTP header that names the request which a poller's large reply answers, so that its progress can be reported. */
 export const REPLY_HEADER = "concord-reply-to";
 
+/** The HTTP header with which a node that was refused names its id, so that the peer can say whose key is wrong. Nothing relies on it. */
+export const SENDER_HEADER = "concord-sender";
+
 export const POLL_HEADERS = { prefer: `wait=${WAIT_MS / 1_000}` } as const;
 
 /** The only reason for `unreachable` that proves something: the peer's machine runs, and its process does not. */
 export const REFUSED = "connection refused";
+
+export const NOT_POLLING = "it has stopped polling this node";

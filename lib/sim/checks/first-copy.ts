@@ -1,5 +1,5 @@
 /**
- * Checks that a new node that has once met a whole peer with data is not ready, and allows no backup, until it has that data. This holds
+ * Checks that a new node that has once met a filled peer with data is not ready, and allows no backup, until it has that data. This holds
  * across restarts and the peer's death, and for a node that has only heard of the peer. Waived after a loss, or if the peer is forgotten.
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
@@ -10,7 +10,7 @@ import type { World } from "../world/world.ts";
 import type { WriteRecord } from "./ledger.ts";
 
 interface Debt {
-  /** The id of the whole peer. */
+  /** The id of the filled peer. */
   readonly source: string;
   readonly records: readonly WriteRecord[];
   readonly sinceMs: number;
@@ -22,34 +22,34 @@ const debts = new WeakMap<Disk, Debt>();
 export function watchFirstCopy(world: World, name: string, replica: Replica) {
   const { disks, ledger } = world;
   const disk = disks.get(name)!;
-  const wholeDisks = (): Disk[] => [...disks.values()].filter((other) => other !== disk && !other.mark && other.rows().size > 0);
+  const filledDisks = (): Disk[] => [...disks.values()].filter((other) => other !== disk && !other.mark && other.rows().size > 0);
   const sinceMs = world.events.nowMs;
-  const wholeAtStart = wholeDisks();
-  const records = ledger.records.filter(({ dot }) => wholeAtStart.length > 0 && wholeAtStart.every((other) => other.isLive(dot)));
+  const filledAtStart = filledDisks();
+  const records = ledger.records.filter(({ dot }) => filledAtStart.length > 0 && filledAtStart.every((other) => other.isLive(dot)));
   const isOpen = (debt: Debt | undefined): boolean =>
     debt !== undefined && world.lastLossMs <= debt.sinceMs && !world.moves.mayGo.has(debt.source);
   return {
     /** Call this before the node itself sees the event. */
     onEvent(event: ReplicaEvent): void {
       if (event.kind !== "peer-up" || disk.mark === undefined || isOpen(debts.get(disk))) return;
-      const { id, address, summary, wholeness } = replica.membership.find(event.peer) ?? {};
-      if (wholeness === undefined || summary === undefined) return;
+      const { id, address, summary, fillState } = replica.membership.find(event.peer) ?? {};
+      if (fillState === undefined || summary === undefined) return;
       const other = disks.get(machineAt(address!))!;
-      if (wholeness.isWhole && summary.count > 0) debts.set(disk, { source: id!, records, sinceMs });
-      else if (wholeness.sources.some((source) => source.id === debts.get(other)?.source)) debts.set(disk, debts.get(other)!);
+      if (fillState.isFilled && summary.count > 0) debts.set(disk, { source: id!, records, sinceMs });
+      else if (fillState.sources.some((source) => source.id === debts.get(other)?.source)) debts.set(disk, debts.get(other)!);
     },
     /** The node is ready, or allows a backup. */
     onClaim(): void {
       const debt = debts.get(disk);
       debts.delete(disk);
       if (debt === undefined || !isOpen(debt)) return;
-      // Any whole peer will do, and two founders may have become whole meanwhile.
-      const whole = wholeDisks();
+      // Any filled peer will do, and two founders may have become filled meanwhile.
+      const filled = filledDisks();
       const owed = debt.records.filter(
-        ({ dot, fate }) => fate === "live" && !world.mayDiscard(dot) && whole.every((one) => one.knows(dot)),
+        ({ dot, fate }) => fate === "live" && !world.mayDiscard(dot) && filled.every((one) => one.knows(dot)),
       );
       const lacking = owed.find(({ dot }) => !replica.store.context.has(dot));
-      if (lacking !== undefined) world.fail("ready-too-soon", `${name} is whole without ${ledger.label(lacking.dot)} of ${lacking.key}`);
+      if (lacking !== undefined) world.fail("ready-too-soon", `${name} is filled without ${ledger.label(lacking.dot)} of ${lacking.key}`);
     },
   };
 }

@@ -40,7 +40,7 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
         ring === undefined &&
         !hadWaited &&
         replica.store.count > 0 &&
-        peers.every((peer) => peer.wholeness?.isWhole === false && !hasMore(peer, replica.store.count));
+        peers.every((peer) => peer.fillState?.isFilled === false && !hasMore(peer, replica.store.count));
     if (claimsNothing()) {
       hasWaited = true;
       return;

@@ -14,6 +14,8 @@ import { PREFIX, setField, write } from "./shops.ts";
 
 const TTLS_MS = [3 * 3_600_000, 2 * 86_400_000, 400 * 86_400_000];
 const BRIEF_TTL_MS = 2_000;
+/** A sweep notices a new guess, and counts only later writes as made under it. */
+const SWEPT_ONCE_MS = 1_500;
 const FREED_WITHIN_MS = 8_000;
 const WRITE_EVERY_MS = 4_000;
 const ERROR_MS = 3_000;
@@ -75,7 +77,7 @@ function writeBrief(world: World, machine: Machine): void {
   if (running?.clock.time.isGuessed !== true || !running.node.replica.time.isCertain(running.clock.now())) return;
   const key = `${PREFIX}${name}/brief/${world.events.nowMs}`;
   const errorMs = errorOf(world, machine);
-  write(machine, { key, value: Buffer.from("1"), ttlMs: BRIEF_TTL_MS });
+  world.events.after(SWEPT_ONCE_MS, () => write(machine, { key, value: Buffer.from("1"), ttlMs: BRIEF_TTL_MS }));
   world.events.after(FREED_WITHIN_MS, () => {
     const isSameTime = machine.running === running && Math.abs(errorOf(world, machine) - errorMs) < ERROR_MS;
     if (isSameTime && holds(machine, key)) world.fail("expired-kept", `${name} still holds ${key}, which it has written itself`);

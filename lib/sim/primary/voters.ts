@@ -4,7 +4,7 @@
  *   two-primaries       at most one node may answer
  *   acknowledged-lost   that node holds every write that a client was told of, or has read
  *   no-service          some node serves within SERVICE_MS while a majority that counts is healthy and connected
- *   voter-missing       when the faults have ended, every voter counts, is whole, is up to date and is ready
+ *   voter-missing       when the faults have ended, every voter counts, is intact, is up to date and is ready
  *
  * A cluster that is converted gets the promise once all its nodes have stored the list.
  */
@@ -77,7 +77,7 @@ export class VoterChecks {
     for (const { name, running } of this.#machines) {
       const { members, pending, hasOneHistory } = running!.node.primary!.status().voters!;
       if (!hasOneHistory) this.#world.fail("voter-missing", `${name} keeps no history`);
-      const whyUnfit = running!.readiness.completeness.causesOf("ready", "no")[0] ?? whyNotWhole(running!.node.replica.store);
+      const whyUnfit = running!.readiness.completeness.causesOf("ready", "no")[0] ?? whyTorn(running!.node.replica.store);
       if (whyUnfit !== undefined) this.#world.fail("voter-missing", `${name}: ${whyUnfit}`);
       const isFit = ({ state, behind, isFull }: VoterStatus): boolean => state === "counts" && behind === undefined && isFull !== true;
       const late = members.find((voter) => !isFit(voter) && !this.#isReplaced(voter.name));
@@ -147,7 +147,7 @@ export class VoterChecks {
   }
 }
 
-function whyNotWhole({ history }: Store): string | undefined {
+function whyTorn({ history }: Store): string | undefined {
   if (history?.point === undefined) return "it has no point";
   if (history.isTorn) return "it is torn";
   return history.doubt === undefined ? undefined : "it is in doubt";

@@ -45,8 +45,8 @@ export class MachineClock implements Clock {
     const boot = (): BootReading => ({ id: `boot ${this.#boot}`, uptimeMs: this.#events.trueMs, countedMs: this.#events.trueMs });
     const saved = this.#saved === undefined ? undefined : decodeSavedTime(this.#saved);
     const time = new ClusterTime({ now: this.now(), boot, saved, stampMs: 0, isEmpty });
-    started?.(time.isGuessed && this.#offsetMs !== 0);
-    return new NodeClock(this, time, isEmpty);
+    started?.(time.isGuessed && (this.#offsetMs !== 0 || time.clockAheadMs !== 0));
+    return new NodeClock(this, time);
   }
 
   keep(time: ClusterTime): void {
@@ -59,16 +59,14 @@ export class MachineClock implements Clock {
 export class NodeClock implements Clock {
   readonly time: ClusterTime;
   readonly #machine: MachineClock;
-  readonly #startedEmpty: boolean;
 
-  constructor(machine: MachineClock, time: ClusterTime, startedEmpty: boolean) {
-    this.#startedEmpty = startedEmpty;
+  constructor(machine: MachineClock, time: ClusterTime) {
     this.#machine = machine;
     this.time = time;
   }
 
   get followsSystemClock(): boolean {
-    return this.time.isGuessed && !this.#startedEmpty;
+    return this.time.followsClock(this.#machine.now().monotonicMs);
   }
 
   /** The maximum over all process lifetimes, because timestamps never decrease. */

@@ -83,7 +83,7 @@ test("a rebooted node without peers hides expired values, never goes back in tim
   t.true(near(errors(world)), "a clock that is corrected soon after the start is trusted");
 });
 
-test("after all nodes reboot the majority of clocks wins; with two nodes, the time that has run longer", (t) => {
+test("after all nodes reboot the majority of clocks wins; two nodes that disagree wait for a correction", (t) => {
   const world = worldOf(0, 0, 0);
   for (const machine of world.machines) machine.stop(world.trueMs, 0);
   const [first, ...others] = world.machines as [TestMachine, TestMachine, TestMachine];
@@ -101,7 +101,63 @@ test("after all nodes reboot the majority of clocks wins; with two nodes, the ti
   two.run(60);
   two.machines[1]!.start(two);
   two.run(20);
-  t.true(near(errors(two), HOUR_MS), errors(two).join(" "));
+  t.deepEqual(
+    errors(two).map((ms) => Math.round(ms / 1_000)),
+    [HOUR_MS / 1_000, 0],
+  );
+  two.run(GUESS_MS / 1_000);
+  t.true(two.machines.every(({ time }) => time!.isGuessed));
+  two.machines[0]!.offMs = 0;
+  two.run(20);
+  t.true(near(errors(two)), errors(two).join(" "));
+  t.false(two.machines.some(({ time }) => time!.isGuessed));
+});
+
+test("two rebooted nodes agree on one time if their clocks are less than a minute apart, and two new nodes always do", (t) => {
+  for (const [offMs, reboots, agree] of [
+    [59_000, true, true],
+    [62_000, true, false],
+    [HOUR_MS, false, true],
+  ] as const) {
+    const world = worldOf(0, reboots ? 0 : offMs);
+    for (const [at, machine] of reboots ? world.machines.entries() : []) {
+      machine.stop(world.trueMs, at * offMs);
+      machine.start(world);
+    }
+    world.run(20);
+    t.is(near(errors(world), errors(world)[0]), agree, `${offMs} ms`);
+    t.is(world.machines[0]!.time!.isGuessed, !agree, `${offMs} ms`);
+  }
+});
+
+test("the floor never passes the true time, whatever the clock shows at each reboot", (t) => {
+  const step = fc.record({
+    what: fc.constantFrom("restart", "reboot", "set", "sleep"),
+    offMs: fc.constantFrom(0, -1_800_000_000_000, -12 * HOUR_MS, 5 * HOUR_MS, 80_000 * HOUR_MS),
+    awayMs: fc.constantFrom(1_000, 12 * HOUR_MS),
+    seconds: fc.constantFrom(1, 30, 700),
+  });
+  holds(
+    t,
+    fc.property(fc.array(step, { maxLength: 8 }), (steps) => {
+      const world = worldOf(0, 0);
+      const [shop, hub] = world.machines as [TestMachine, TestMachine];
+      const startedMs = shop.now(0).wallMs;
+      hub.stop(world.trueMs);
+      shop.stop(world.trueMs, 0);
+      shop.start(world);
+      for (const { what, offMs, awayMs, seconds } of steps) {
+        if (what === "restart" || what === "reboot") shop.stop(world.trueMs, what === "reboot" ? offMs : undefined);
+        if (what === "set") shop.offMs = offMs;
+        else world.trueMs += awayMs;
+        if (what === "sleep") shop.sleep(awayMs);
+        if (shop.time === undefined) shop.start(world);
+        world.run(seconds);
+        const floorMs = shop.time!.floorMs(shop.now(world.trueMs).monotonicMs)!;
+        assert(floorMs >= startedMs && floorMs <= startedMs + world.trueMs + 1_000, `after ${what}: ${floorMs - startedMs - world.trueMs}`);
+      }
+    }),
+  );
 });
 
 test("a new node may remove its own expired values, but must learn the time before removing values from peers", (t) => {

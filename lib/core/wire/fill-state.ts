@@ -9,20 +9,20 @@ export interface AwaitedPeer {
   readonly address: string;
 }
 
-export interface Wholeness {
+export interface FillState {
   /** False from a start without data until the node has been filled. */
-  readonly isWhole: boolean;
+  readonly isFilled: boolean;
   readonly sources: readonly AwaitedPeer[];
 }
 
-export const WHOLE: Wholeness = { isWhole: true, sources: [] };
+export const FILLED: FillState = { isFilled: true, sources: [] };
 
 /** Eight characters of up to two bytes. */
 const ID_BYTES_MAX = 16;
 
-export function writeWholeness(writer: ByteWriter, { isWhole, sources }: Wholeness): void {
+export function writeFillState(writer: ByteWriter, { isFilled, sources }: FillState): void {
   const sent = sources.slice(0, MEMBERS_MAX);
-  writer.uint8(isWhole ? 1 : 0);
+  writer.uint8(isFilled ? 1 : 0);
   writer.varint(sent.length);
   for (const { id, address } of sent) {
     writer.text(id);
@@ -30,7 +30,7 @@ export function writeWholeness(writer: ByteWriter, { isWhole, sources }: Wholene
   }
 }
 
-export function readWholeness(reader: ByteReader): Wholeness {
+export function readFillState(reader: ByteReader): FillState {
   const readSource = () => ({ id: reader.text(ID_BYTES_MAX), address: reader.text(ADDRESS_BYTES_MAX) });
-  return { isWhole: reader.uint8() === 1, sources: Array.from({ length: reader.varint(MEMBERS_MAX) }, readSource) };
+  return { isFilled: reader.uint8() === 1, sources: Array.from({ length: reader.varint(MEMBERS_MAX) }, readSource) };
 }

@@ -1,0 +1,45 @@
+/**
+ * Limits the sweep while the cluster time is a guess (lib/core/time/cluster-time.ts), because a removal replicates and the guess may be
+ * years ahead. A deadline has passed for certain in two cases:
+ *
+ * - It lies below the floor, which the real time cannot be earlier than.
+ * - This run has set it under the present guess, so the error cancels out. Without this case, a node that stays offline would fill its disk.
+ */
+import type { Dot } from "../data/dot.ts";
+import { EXPIRY } from "../data/layout.ts";
+import type { StorageReader } from "../ports.ts";
+import type { Writer } from "./capacity.ts";
+import { IndexCursor } from "./expiry.ts";
+
+/** A smaller change of the distance to the floor is no new guess. */
+const STEP_MS = 2_000;
+
+export class SweepFloor {
+  /** Infinite unless the time is a guess. */
+  ms = Infinity;
+  /** Passes each row of the expiry index once, up to the guessed time. */
+  readonly ownRows: IndexCursor;
+  readonly #writer: Writer;
+  #leadMs = Infinity;
+  /** The last write before the present guess. */
+  #before: Pick<Writer, "incarnation" | "counter"> = { incarnation: undefined, counter: 0 };
+
+  constructor(reader: StorageReader, writer: Writer) {
+    this.ownRows = new IndexCursor(reader);
+    this.#writer = writer;
+  }
+
+  /** Call before each sweep. */
+  set(floorMs: number | undefined, nowMs: number): void {
+    this.ms = floorMs ?? Infinity;
+    if (floorMs === undefined || Math.abs(nowMs - floorMs - this.#leadMs) <= STEP_MS) return;
+    this.#leadMs = nowMs - floorMs;
+    this.#before = { incarnation: this.#writer.incarnation, counter: this.#writer.counter };
+    this.ownRows.restart(EXPIRY);
+  }
+
+  /** Whether this run has made the write under the present guess. */
+  isOwn({ incarnation, counter }: Dot): boolean {
+    return incarnation === this.#writer.incarnation && (incarnation !== this.#before.incarnation || counter > this.#before.counter);
+  }
+}

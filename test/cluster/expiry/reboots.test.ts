@@ -1,0 +1,171 @@
+/** Machines that boot with wrong clocks: what they remove, what they keep on disk, and whose time the others follow. */
+import test from "ava";
+import { keyToBytes } from "../../../lib/core/data/layout.ts";
+import { starOf } from "../../../lib/sim/generate/star.ts";
+import { EPOCH_MS } from "../../../lib/sim/world/clock.ts";
+import { compared } from "../../support/explained.ts";
+import { longTest } from "../../support/long.ts";
+import { listing } from "../../support/virtual-cluster.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster, sessions, setField } from "./sessions.ts";
+
+const YEAR_MS = 365 * DAY_MS;
+const STRINGS = sessions(3, "string");
+const HASHES = sessions(3, "hash");
+const ALL = [...STRINGS, ...HASHES];
+
+const setString = (key: string, ttlMs: number) => ({ key, value: Buffer.from("1"), ttlMs });
+
+/** `later`: shops that are not started yet. */
+async function star(shops: readonly string[], later: readonly string[] = []): Promise<SessionCluster> {
+  const { nodes, nat } = starOf(["hub", ...shops, ...later], 1);
+  const cluster = new SessionCluster(nodes, { faults: [nat] });
+  await cluster.start("hub", ...shops);
+  await cluster.pass(35_000);
+  return cluster;
+}
+
+async function writeAll(cluster: SessionCluster, node: string, ttlMs: number): Promise<void> {
+  await cluster.run(node, [...STRINGS.map((key) => setString(key, ttlMs)), ...HASHES.map((key) => setField(key, "old", ttlMs))]);
+}
+
+async function reboot(cluster: SessionCluster, offsets: Readonly<Record<string, number>>, offMs = 0): Promise<void> {
+  cluster.stop(...Object.keys(offsets));
+  await cluster.leap(offMs, 2_000);
+  for (const [node, offsetMs] of Object.entries(offsets)) {
+    cluster.machine(node).clock.set(offsetMs);
+    cluster.machine(node).clock.reboot();
+  }
+  await cluster.start(...Object.keys(offsets));
+}
+
+function storedAt(cluster: SessionCluster, node: string, keys: readonly string[]): string[] {
+  const { stores } = cluster.machine(node);
+  return keys.filter((key) => stores.some((store) => store.read(keyToBytes(key)).length > 0 || store.collections.has(key)));
+}
+
+/** In whole minutes. */
+function errorsOf(cluster: SessionCluster): number[] {
+  const trueMs = EPOCH_MS + cluster.world.events.trueMs;
+  return cluster.running.map(({ running }) => Math.abs(Math.round((running!.clock.now().wallMs - trueMs) / MINUTE_MS)));
+}
+
+for (const hub of ["runs on", "has just rebooted"])
+  for (const shop of ["a member", "a new shop"])
+    test(`${shop} that boots nine years ahead removes nothing, if the hub ${hub}`, async (t) => {
+      const cluster = await star(shop === "a member" ? ["shop"] : [], shop === "a member" ? [] : ["shop"]);
+      await writeAll(cluster, "hub", YEAR_MS);
+      const heal = cluster.isolate("shop");
+      await reboot(cluster, { shop: 9 * YEAR_MS });
+      await cluster.leap(11 * MINUTE_MS, 5_000);
+      if (hub === "has just rebooted") await reboot(cluster, { hub: 0 });
+      heal();
+      await cluster.pass(25_000);
+      await cluster.leap(2 * HOUR_MS, 15_000);
+      t.is(errorsOf(cluster)[0], 0, "the hub keeps its time");
+      cluster.machine("shop").clock.set(0);
+      await cluster.pass(25_000);
+      t.deepEqual(errorsOf(cluster), [0, 0]);
+      t.deepEqual(cluster.missing(ALL), []);
+      t.false(cluster.running.some(({ running }) => running!.clock.time.isGuessed));
+    });
+
+for (const [name, mode] of Object.entries({ "a ring": RING, "a primary": PRIMARY }))
+  longTest(`with ${name}, a node that boots alone and nine years ahead removes nothing`, async (t) => {
+    const cluster = await SessionCluster.started(listing(2), mode);
+    await writeAll(cluster, "n1", YEAR_MS);
+    cluster.stop("n2");
+    await reboot(cluster, { n1: 9 * YEAR_MS });
+    await cluster.leap(2 * HOUR_MS, 90_000);
+    await cluster.start("n2");
+    await cluster.pass(40_000);
+    t.deepEqual(cluster.missing(ALL), []);
+  });
+
+for (const isCorrected of [true, false])
+  test(`shops that boot at the time of their shutdown do not set the hub back, ${isCorrected ? "with" : "without"} NTP`, async (t) => {
+    const cluster = await star(["s1", "s2"]);
+    const heal = cluster.isolate("hub");
+    await reboot(cluster, { s1: -12 * HOUR_MS, s2: -12 * HOUR_MS }, 12 * HOUR_MS);
+    await cluster.leap(11 * MINUTE_MS, 5_000);
+    await reboot(cluster, { hub: 0 });
+    for (const shop of isCorrected ? ["s1", "s2"] : []) cluster.machine(shop).clock.set(0);
+    heal();
+    await cluster.pass(30_000);
+    t.deepEqual(errorsOf(cluster), isCorrected ? [0, 0, 0] : [0, 720, 720]);
+  });
+
+test("a shop that has written in the future stamps its writes with the right time once the hub has confirmed it", async (t) => {
+  const cluster = await star(["shop"]);
+  const heal = cluster.isolate("shop");
+  await reboot(cluster, { shop: 9 * YEAR_MS });
+  await cluster.write(["early"], "put", "shop");
+  heal();
+  await cluster.pass(20_000);
+  await cluster.write(["late"], "put", "shop");
+  t.true(...compared(cluster.kv("hub").get("late")!.writtenMs, "<=", EPOCH_MS + cluster.world.events.trueMs + 1_000));
+});
+
+test("a collection that was stamped in the future still waits for an absent member", async (t) => {
+  const cluster = await star(["s1", "s2"]);
+  const heal = cluster.isolate("s1");
+  await reboot(cluster, { s1: 9 * YEAR_MS });
+  await cluster.write(["early"], "put", "s1");
+  cluster.machine("s1").clock.set(0);
+  await cluster.create("s1", HASHES, 30 * MINUTE_MS);
+  heal();
+  await cluster.pass(40_000);
+  const healOther = cluster.isolate("s2");
+  await cluster.extend("s2", HASHES, YEAR_MS);
+  await cluster.pass(30_000);
+  await cluster.leap(3 * HOUR_MS, 40_000);
+  healOther();
+  await cluster.pass(40_000);
+  t.deepEqual(cluster.missing(HASHES), []);
+});
+
+for (const [name, nodes, mode] of [
+  ["a single node", listing(1), {}],
+  ["a primary", listing(2), PRIMARY],
+] as const)
+  test(`the timestamps of ${name} are fencing numbers, and never fall`, async (t) => {
+    const cluster = await SessionCluster.started(nodes, mode);
+    const { stamps } = cluster.machine("n1").store!;
+    const aheadMs = stamps.next(EPOCH_MS + 9 * YEAR_MS).ms;
+    await cluster.pass(15_000);
+    t.true(...compared(stamps.latest.ms, ">=", aheadMs));
+  });
+
+test("after a power cut, a cluster frees what has expired meanwhile", async (t) => {
+  const cluster = await SessionCluster.started(listing(3));
+  await writeAll(cluster, "n1", HOUR_MS);
+  await reboot(cluster, { n1: 0, n2: 0, n3: 9 * YEAR_MS }, DAY_MS);
+  await cluster.pass(30_000);
+  t.deepEqual(storedAt(cluster, "n3", ALL), []);
+  t.deepEqual(errorsOf(cluster), [0, 0, 0]);
+});
+
+longTest("a shop that is offline for a month beside a rate limiter keeps at most one live set for each reboot", async (t) => {
+  const [days, windows, clients] = [30, 3, 2];
+  const cluster = await star(["shop"]);
+  cluster.stop("hub");
+  const written: string[] = [];
+  for (let day = 1; day <= days; day++) {
+    await reboot(cluster, { shop: 0 }, 14 * HOUR_MS);
+    await cluster.leap(HOUR_MS, 2_000);
+    for (let window = 1; window <= windows; window++) {
+      await cluster.leap(3 * HOUR_MS, 8_000);
+      const [strings, hashes] = [sessions(clients, `s${day}.${window}.`), sessions(clients, `h${day}.${window}.`)];
+      await cluster.run("shop", [
+        ...strings.map((key) => setString(key, MINUTE_MS)),
+        ...hashes.map((key) => setField(key, "n", MINUTE_MS)),
+      ]);
+      written.push(...strings, ...hashes);
+    }
+  }
+  const kept = storedAt(cluster, "shop", written).length;
+  t.log(`${kept} of ${written.length} keys are kept, with ${2 * clients} in a live set`);
+  t.true(...compared(kept, "<=", days * 2 * clients));
+  await cluster.start("hub");
+  await cluster.leap(HOUR_MS, 60_000);
+  t.deepEqual(storedAt(cluster, "shop", written), []);
+});
