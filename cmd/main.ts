@@ -5,6 +5,7 @@
  */
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
+import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { defineCommand, runCommand, type CommandDef } from "citty";
 import { HELP_FLAG } from "./cli/arguments.ts";
 import type { Command, Terminal } from "./cli/command.ts";
@@ -17,6 +18,9 @@ import { EXIT, Failure, filesFailure, usageFailure } from "./cli/exit.ts";
 import { renderHelp } from "./cli/help.ts";
 import { suggest } from "../lib/runtime/suggest.ts";
 import { createPaint, printable } from "./cli/terminal.ts";
+
+// By default each address of a name but the last gets 250 ms to connect, which is less than a round trip on many mobile links.
+setDefaultAutoSelectFamilyAttemptTimeout(2_000);
 
 const COMMANDS: Readonly<Record<string, readonly [description: string, load: () => Promise<Command>]>> = {
   up: ["starts a local cluster", async () => (await import("./commands/up/up.ts")).up],

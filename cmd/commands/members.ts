@@ -4,12 +4,14 @@
  */
 import type { Client } from "../../lib/client/sdk/client.ts";
 import type { MemberRow } from "../../lib/server/members.ts";
+import { isRefused, siteFindings } from "../../lib/web/run/site-findings.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
+import { widthOf } from "../cli/help.ts";
 import { DRY_RUN_ARG, printPreview, printWarnings } from "../cli/preview.ts";
 import { durationText } from "./status.ts";
-import { createPaint, printable, table, type Output } from "../cli/terminal.ts";
+import { createPaint, printable, table, wrap, type Output } from "../cli/terminal.ts";
 
 interface MembersResponse {
   readonly cluster: { readonly name?: string; readonly id?: string };
@@ -117,7 +119,13 @@ function renderMembers({ cluster, members: rows }: MembersResponse, nowMs: numbe
   const [first = "", ...lines] = table([heading, ...rows.map((row) => cellsOf(row, nowMs))]);
   const title =
     cluster.id === undefined ? `cluster${called}, which has no id yet: not all peers have answered` : `cluster${called} ${cluster.id}`;
-  return `${[title, "", paint("bold", first), ...lines].join("\n")}\n`;
+  const problems = rows.flatMap(problemsOf).flatMap((text) => ["", ...wrap(printable(text), widthOf(output))]);
+  return `${[title, "", paint("bold", first), ...lines, ...problems].join("\n")}\n`;
+}
+
+function problemsOf(row: MemberRow): string[] {
+  const { name, why = "" } = row;
+  return isRefused(why) ? [`${name}: ${why}.`] : siteFindings(name, row).map(({ what, text }) => `${what}. ${text}`);
 }
 
 function cellsOf({ id, name, addresses, state, asked, sinceMs, inSync, lagMs, via }: MemberRow, nowMs: number): string[] {

@@ -16,7 +16,7 @@ import type { ConnectionAccess } from "../api/redis/login.ts";
 import type { HttpTransportOptions } from "../net/transport/http.ts";
 import { openCertificate, type CertificateUser, type RenewalFault } from "./certificate.ts";
 import { Reloadable } from "./reloadable.ts";
-import { createDenials } from "./observability/denials.ts";
+import { createDenials, type Denials } from "./observability/denials.ts";
 
 export interface NodeAccessOptions {
   readonly clusterKeyFile?: string | undefined;
@@ -37,6 +37,7 @@ export interface NodeAccess {
   incoming(log: Log): Access | undefined;
   /** Checks Redis protocol connections. Undefined allows all connections. */
   connecting(log: Log): ConnectionAccess | undefined;
+  readonly refusalOf: Denials["refusalOf"];
   /** Fields for GET /status. */
   about(): Readonly<Record<string, unknown>>;
   /** Starts reloading the files when they change. */
@@ -66,7 +67,7 @@ export function openAccess(options: NodeAccessOptions): NodeAccess {
     incoming(log) {
       if (keys === undefined && tls === undefined) return undefined;
       const verifier = keys && new Verifier(() => keys.value);
-      const onDenied = (from: string, problem: string): void => denials.add(log, from, problem);
+      const onDenied = (from: string, problem: string, sender?: string): void => denials.add(log, from, problem, sender);
       incoming = createAccess({
         verifier,
         tokens: () => tokens?.value,
@@ -89,6 +90,7 @@ export function openAccess(options: NodeAccessOptions): NodeAccess {
       };
       return { tokens: tokens && (() => tokens.value), denialFor, onDenied };
     },
+    refusalOf: (id) => denials.refusalOf(id),
     about() {
       if (keys === undefined && tls === undefined) return {};
       const certificate = tls === undefined ? {} : { certificateUntil: new Date(tls.value.untilMs).toISOString() };

@@ -58,6 +58,7 @@ import type { Modes } from "./modes.ts";
 import type { NodeTime } from "./node-time.ts";
 import { lineOf } from "./observability/log-lines.ts";
 import { createObserver, type Observer } from "./observability/observer.ts";
+import { createPeerFacts } from "./observability/peer-facts.ts";
 import { createReports } from "./observability/reports.ts";
 import type { NodeData } from "./open-data.ts";
 import { definedOf, primarySettingsOf, type NodeOptions, type ServeOptions } from "./options.ts";
@@ -113,7 +114,8 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const { runner, broadcast } = createCommands({ node, keyspace, transport, policies, valueBytesMax, clock, random, log, later, parts });
   const sentinel =
     primary && (await modes.primary!.createSentinel({ node, part: primary, channels: runner.store.channels, publish, server }));
-  const members = createMembers({ name, node, replica, links: httpLinks, clock, group: agreement });
+  const factsOf = createPeerFacts(replica, access.refusalOf);
+  const members = createMembers({ name, node, replica, links: httpLinks, clock, factsOf, group: agreement });
   const view = resources.data.ring && modes.ring!.partitionedView(resources.data.ring.stores);
   const follow = agreement && ((onPoll: () => void) => modes.agreed!.followAgreed({ agreement, router: agreed.router }, onPoll));
   const observer = createObserver({ node, replica, kv, clock, view, follow, forwards: primary });
@@ -142,7 +144,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   });
   const grpc = createGrpcEndpoint({ ...admission, access: incoming, meter, kv: keyspace.kv, commands: runner, clusterpb, notReady });
   const self = { name, address, version: VERSION };
-  const reported = { node, kv, keyspace, runner, links: httpLinks, access, time, server, redis, grpc, broker, parts };
+  const reported = { node, kv, keyspace, runner, links: httpLinks, access, time, server, redis, grpc, broker, parts, factsOf };
   const reports = createReports({ ...self, ...reported, clock, log, notReady, lineOf: modes.ring?.partitionedLineOf ?? lineOf }, options);
   const guards = { access: incoming, browsers: browsersOf(address, options), meter };
   const isPartial = (isOwn: boolean): boolean => completeness.causesOf(isOwn ? "listings" : "forwarded", "marked").length > 0;

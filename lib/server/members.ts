@@ -3,6 +3,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { formatIncarnation, incarnationIn } from "../core/data/dot.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { LeaveResult, ReplicaEvent } from "../core/interface/output.ts";
+import type { PeerFacts } from "../core/interface/status.ts";
 import type { VotersStatus } from "../core/interface/voters.ts";
 import type { Clock } from "../core/ports.ts";
 import type { Node } from "../cluster/node/node.ts";
@@ -10,6 +11,7 @@ import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
 import type { ClusterMember, RemoteMember, Replica } from "../cluster/replica/replica.ts";
 import { joinNode } from "./join.ts";
 import type { HttpLinks } from "./links/http-links.ts";
+import type { FactsOf } from "./observability/peer-facts.ts";
 
 /** A second list of members that follows the cluster's: the etcd group. */
 export interface Group {
@@ -39,20 +41,19 @@ export interface MembersDeps {
   readonly clock: Clock;
   readonly node: Pick<Node, "operate" | "discovered" | "primary">;
   readonly links: Pick<HttpLinks, "request" | "sideOf">;
+  readonly factsOf: FactsOf;
   readonly group?: Group | undefined;
 }
 
-export interface MemberRow {
+export interface MemberRow extends Partial<PeerFacts> {
   readonly id: string;
   readonly name: string;
   readonly addresses: readonly string[];
   readonly state: "up" | "slow" | "down" | "unknown";
   readonly asked?: true;
-  readonly sinceMs?: number;
   readonly inSync?: boolean;
   readonly lagMs?: number;
   readonly joined: boolean;
-  readonly why?: string;
   readonly via?: string;
 }
 
@@ -112,11 +113,10 @@ export function createMembers(deps: MembersDeps): Members {
     name: member.name,
     addresses: member.routes,
     state: STATES[member.status],
-    sinceMs: Math.round(member.sinceMs),
     ...(member.summary !== undefined && { inSync: member.isInSync }),
     ...(lagMs !== undefined && { lagMs }),
     joined: exchange.hasJoined(member.id),
-    ...(!member.isUp && member.whyDown !== undefined && { why: member.whyDown }),
+    ...deps.factsOf(member),
   });
 
   /** `withDormant`: also the members that this node has stopped pinging, because they were silent for long. */

@@ -1,4 +1,5 @@
 /** The parts of a node's status response that the page uses. See "Status" in examples/manual/monitoring.md. */
+import type { PeerFacts } from "../core/interface/status.ts";
 import type { Stranger, VoterStatus } from "../core/interface/voters.ts";
 export interface NodeReport {
   /** Only on a partitioned node. */
@@ -141,25 +142,25 @@ export interface RejectedRequest {
 }
 
 /** One node of GET /v1/cluster. */
-export interface ClusterNode {
+export interface ClusterNode extends Partial<PeerFacts> {
   readonly name: string;
   readonly address: string;
   readonly state: "up" | "slow" | "down" | "unknown";
   readonly asked?: true;
-  readonly sinceMs?: number;
   readonly roundTripMs?: number;
   /** How long its data has differed from that of the queried node. */
   readonly lagMs?: number;
   readonly status?: NodeReport;
   /** The queried node cannot dial it, and does not need to. So it has no status. */
   readonly isSpoke?: boolean;
+  /** It does not call the queried node either, so only a hub can connect the two. */
+  readonly isRemote?: boolean;
   /** The name of the node that relays to it. */
   readonly via?: string;
   /** Set by doctor: the node is down for the queried node, but answers the operator. */
   readonly isCutOff?: boolean;
   /** Set by doctor: the node tells the operator that it is the primary. */
   readonly isPrimary?: boolean;
-  readonly why?: string;
 }
 
 export interface Cluster {

@@ -1,9 +1,18 @@
-/** A node restarts with a clock that is off by an hour, and TTLs stay correct on all nodes. The machine's clock is not changed. */
+/** A node restarts with a wrong clock, and TTLs stay correct on the other nodes. The machine's clock is not changed. */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
+import type { Command } from "../../cmd/cli/command.ts";
+import { doctor } from "../../cmd/commands/doctor.ts";
+import { members } from "../../cmd/commands/members.ts";
+import type { SavedTime } from "../../lib/core/time/time-report.ts";
 import { TIME_FILE } from "../../lib/server/node-time.ts";
-import { createProcessCluster } from "../support/process-clusters.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { send } from "../support/http.ts";
+import { MAIN } from "../support/launch.ts";
+import { createLeapingClocks } from "../support/leap.ts";
+import { createProcessCluster, pairs, sameData } from "../support/process-clusters.ts";
+import { startStar } from "../support/star.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -11,6 +20,7 @@ import { createSetClock, type SetClock } from "../torture/clock-wrap.ts";
 import { satisfying } from "../support/explained.ts";
 
 const HOUR_S = 3_600;
+const YEAR_S = 365 * 24 * HOUR_S;
 const SESSION_S = 1_800;
 const LOCK_S = 8;
 /** How far the cluster time of a node may be off, including the rounding of the header. */
@@ -53,16 +63,53 @@ test("TTLs stay correct when a node restarts with a clock that is off by an hour
   );
 });
 
+for (const hubReboots of [false, true])
+  test.serial(
+    `a shop that boots offline nine years ahead removes nothing${hubReboots ? ", although its hub has rebooted too" : ""}`,
+    async (t) => {
+      const [clock, { preload, leap }] = [await setClock(t), await createLeapingClocks(t)];
+      const { hubs, spokes, nodes, links } = await startStar(t, { spokes: 1, link: {}, program: [preload, ...MAIN] });
+      const [hub, shop, link] = [hubs[0]!, spokes[0]!, links[0]!];
+      const operations = pairs("code", 300).map((pair) => ({ op: "put", ...pair, ttl: YEAR_S }));
+      t.is((await send(hub.url, "POST", "/v1/batch", { body: JSON.stringify({ operations }) })).status, 200);
+      await sameData(nodes, 300);
+      await waitFor("a confirmed time", async () => (await Promise.all(nodes.map(savedTimeOf))).every(({ told }) => told.trust === 2));
+      link.cut();
+      await shop.end("SIGTERM");
+      await simulateReboot(shop);
+      await clock.set(9 * YEAR_S);
+      await shop.start({ wrap: clock.wrap });
+      await leap(11 * 60_000);
+      await put(shop, "own", 1);
+      await waitFor("the shop to free its own value", async () => (await shop.status())?.keys === 300, { nodes });
+      if (hubReboots) {
+        await hub.end("SIGTERM");
+        await simulateReboot(hub);
+        await hub.start();
+      }
+      link.open({});
+      const report = async (command: Command) => (await runCommand(command, [`--node=${hub.url}`])).stdout;
+      for (const command of [doctor, members])
+        await waitFor("the hub to name the clock", async () => /The clock of shop1 is 328\d d off/.test(await report(command)), { nodes });
+      t.true(...satisfying(await secondsLeft(hub, "code0"), (seconds = 0) => seconds > YEAR_S - HOUR_S));
+      await clock.set(0);
+      await sameData(nodes, 300);
+      await waitFor("the log", () => shop.lines.some((line) => /corrected, 328\d days back: TTLs/.test(line)), { nodes });
+    },
+  );
+
 async function setClock(t: ExecutionContext): Promise<SetClock> {
   return createSetClock(join(await temporaryFolder(t), "clock"), "UTC");
 }
 
+async function savedTimeOf({ options }: NodeProcess): Promise<SavedTime> {
+  return JSON.parse(await readFile(join(options.folder!, TIME_FILE), "utf8")) as SavedTime;
+}
+
 /** Simulates a reboot of the machine. */
 async function simulateReboot(node: NodeProcess): Promise<void> {
-  const path = join(node.options.folder!, TIME_FILE);
-  const kept = JSON.parse(await readFile(path, "utf8")) as { boot: { id: string } };
-  kept.boot.id = "another";
-  await writeFile(path, JSON.stringify(kept));
+  const saved = await savedTimeOf(node);
+  await writeFile(join(node.options.folder!, TIME_FILE), JSON.stringify({ ...saved, boot: { ...saved.boot, id: "another" } }));
 }
 
 interface Written {

@@ -2,11 +2,13 @@
 import { spawn, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { appendFile, mkdir, rm } from "node:fs/promises";
+import { appendFile, mkdir, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import type { ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
+import { doctor } from "../../cmd/commands/doctor.ts";
+import { members } from "../../cmd/commands/members.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { ring } from "../../cmd/commands/ring.ts";
 import { runCommand } from "../cmd/terminal.ts";
@@ -16,9 +18,10 @@ import { send } from "../support/http.ts";
 import { MAIN, ROOT, slowTimer } from "../support/launch.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { freePort, freePorts } from "../support/ports.ts";
-import { pairs, putAll, startProcessCluster } from "../support/process-clusters.ts";
+import { pairs, putAll, sameHash, startProcessCluster } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { isRingSettled, ringReport } from "../support/rings.ts";
+import { allAlive, createStar } from "../support/star.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { compared } from "../support/explained.ts";
@@ -282,4 +285,38 @@ testWithSmallDisk("restore reports a full temporary folder, and explains how to 
   const { status, stderr } = spawnSync(unshare, [...mount, "env", `TMPDIR=${folder}`, ...restoring], { cwd: ROOT, encoding: "utf8" });
   t.is(status, 4);
   t.regex(stderr, /free some space, or name another folder with the variable TMPDIR/);
+});
+
+testWithSmallDisk("a full shop fetches what it cannot store once, its hub names the disk, and free space ends the wait", async (t) => {
+  const { folder, wrap, otherFile } = await mountLastingDisk(t);
+  const { hubs, spokes, links } = await createStar(t, { spokes: 1, link: {}, timeout: 30 });
+  const [hub, link] = [await hubs[0]!.start(), links[0]!];
+  const shop = await new NodeProcess(t, spokes[0]!.port, { ...spokes[0]!.options, folder: join(folder, "data"), wrap }).start();
+  await allAlive([hub, shop]);
+  await shop.end("SIGTERM");
+  for (const part of ["a", "b", "c"])
+    await putAll(
+      hub,
+      pairs(part, 1_000, () => randomBytes(750).toString("base64")),
+    );
+  await t.throwsAsync(appendFile(otherFile, Buffer.alloc(24 * MIB)), { code: "ENOSPC" });
+  await truncate(otherFile, (await stat(otherFile)).size - MIB);
+  await shop.start();
+  const lastRepair = async () => (await shop.status())?.repairs[0];
+  const { number } = await waitFor("a repair that refuses values", async () => ((await lastRepair())?.refused ?? 0) > 0 && lastRepair());
+  for (const command of [doctor, members]) {
+    const isNamed = async () => (await runCommand(command, [`--node=${hub.url}`])).stdout.includes("The disk of shop1 is full");
+    await waitFor("the hub to name the disk", isNamed, { nodes: [hub, shop] });
+  }
+  t.is((await runCommand(doctor, [`--node=${hub.url}`])).exitCode, 1);
+
+  link.open({});
+  const repairsOfHub = async () => (await hub.status())?.repairs[0]?.number ?? 0;
+  const before = await repairsOfHub();
+  await waitFor("six repairs of the hub", async () => (await repairsOfHub()) >= before + 6, { nodes: [hub, shop] });
+  t.is((await lastRepair())?.number, number);
+  t.log(`${link.bytes} bytes during six repairs of the hub`);
+  t.true(...compared(link.bytes, "<", MIB / 2));
+  await rm(otherFile);
+  await sameHash([hub, shop]);
 });

@@ -189,6 +189,16 @@ test.serial("the page on several sites", async (t) => {
   t.is(await waitFor("the relayed write", async () => (await getJson(scene, "/v1/kv/order/1", 8003)) === 3), true);
 });
 
+// e2e/roll-out.test.ts runs these settings behind nginx.
+test.serial("the page on rolling out a star", async (t) => {
+  const scene = await Scene.open(t);
+  scene.replace({ "https://hub.example.org": "http://localhost:8001", "--id=hub": "--id=hub --port=8001" });
+  scene.replace({ "--id=shop1": "--id=shop1 --port=8002" });
+  for (const argv of ["cluster.key", "--tokens tokens"]) await scene.prepare(`concord keygen ${argv}`);
+  await scene.page("roll-out");
+  t.truthy(await waitFor("the shop to join", () => scene.lastLines.find((line) => line.includes("All peers are up"))));
+});
+
 test.serial("the MQTT page", async (t) => {
   const scene = await Scene.open(t);
   scene.replace({ "1883": "8003", "--mqtt=embedded": "--mqtt=embedded:8003", " -t kvstore": " -h 127.0.0.1 -p 8003 -t kvstore" });

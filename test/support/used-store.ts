@@ -1,4 +1,5 @@
 /** Writes a used store straight into a data folder, which is much quicker than through a node that restarts a thousand times. */
+import { Context } from "../../lib/core/data/context.ts";
 import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
 import { META } from "../../lib/core/data/layout.ts";
 import { openStore } from "../../lib/core/store/store-open.ts";
@@ -20,13 +21,7 @@ const BATCH_KEYS = 2_000;
 /** Each key is followed by an overwrite of `next-id`, so no two live dots are neighbours. The store ends with `keys + 1` keys. */
 export async function writeUsedStore(folder: string, used: UsedStore): Promise<void> {
   const { keys, keyAt = (index) => `order:${index}`, valueBytes = 10, incarnations = 1_000 } = used;
-  const storage = await openDiskStorage({ folder });
-  const { store } = await openStore(storage, {
-    name: "used",
-    digestKey: DEFAULT_DIGEST_KEY,
-    random: createRandom(1),
-    recentDeletionsMax: 0,
-  });
+  const { storage, store } = await open(folder);
   const value = json(JSON.stringify("v".repeat(Math.max(0, valueBytes - 2))));
   const nowMs = Date.now();
   for (let index = 0; index < keys; index++) {
@@ -38,6 +33,21 @@ export async function writeUsedStore(folder: string, used: UsedStore): Promise<v
     store.markDurable();
   }
   await storage.close();
+}
+
+/** A store with one key, whose other writers have written nothing that is left. */
+export async function writeStoreWithWriters(folder: string, writers: number): Promise<void> {
+  const { storage, store } = await open(folder);
+  store.put("order", json("1"), Date.now());
+  store.joinContext(Context.of(Array.from({ length: writers - 1 }, (_, at) => ({ incarnation: String(at).padStart(8, "0"), counter: 1 }))));
+  await storage.write(store.takeChanges());
+  await storage.close();
+}
+
+async function open(folder: string) {
+  const storage = await openDiskStorage({ folder });
+  const options = { name: "used", digestKey: DEFAULT_DIGEST_KEY, random: createRandom(1), recentDeletionsMax: 0 };
+  return { storage, store: (await openStore(storage, options)).store };
 }
 
 /** Makes the folder's next node rebuild the context from the entries. */

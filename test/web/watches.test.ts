@@ -1,43 +1,26 @@
 /** Watches in a real browser over HTTP/1.1, at a node and behind the example's nginx. */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { readFile, writeFile } from "node:fs/promises";
-import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { openPage } from "../support/browser.ts";
-import { ROOT } from "../support/launch.ts";
+import { shippedConfiguration, startNginx } from "../support/nginx.ts";
 import { connect } from "../support/patience.ts";
 import { freePort } from "../support/ports.ts";
 import { primaryOf, startProcessCluster } from "../support/process-clusters.ts";
 import { certificatesFor } from "../support/secrets.ts";
-import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { needTool } from "../torture/tools.ts";
 
 /** The example without TLS, in front of one node. */
-async function startNginx(t: ExecutionContext, nodePort: number): Promise<string> {
-  const [folder, port] = [await temporaryFolder(t), await freePort()];
+async function behindNginx(t: ExecutionContext, nodePort: number): Promise<string> {
+  const port = await freePort();
   const { cert, key, ca } = (await certificatesFor(t, ["localhost"])).paths("localhost");
-  const example = (await readFile(join(ROOT, "examples/operate/nginx.conf"), "utf8"))
+  const example = (await shippedConfiguration("nginx.conf"))
     .replace(/(?: *server n\d.*\n)+/, `server 127.0.0.1:${nodePort};\n`)
     .replace("443 ssl", `127.0.0.1:${port}`)
     .replace("https://concord", "http://concord")
     .replace("/etc/concord/store.crt", cert)
     .replace("/etc/concord/store.key", key)
     .replace("/etc/concord/ca.crt", ca);
-  const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${folder}/${name};`).join("");
-  const config = `daemon off; master_process off; pid ${folder}/pid; events {} http { access_log off; ${paths}\n${example} }`;
-  await writeFile(join(folder, "nginx.conf"), config);
-  const nginx = spawn(needTool("nginx"), ["-e", join(folder, "log"), "-c", join(folder, "nginx.conf")], { stdio: "inherit" });
-  t.teardown(async () => void (nginx.kill("SIGKILL") && (await once(nginx, "exit"))));
-  const url = `http://127.0.0.1:${port}`;
-  await waitFor("nginx", () =>
-    fetch(`${url}/livez`).then(
-      ({ ok }) => ok,
-      () => false,
-    ),
-  );
-  return url;
+  await startNginx(t, example, port);
+  return `http://127.0.0.1:${port}`;
 }
 
 const FIFTY_WATCHES = `(async () => {
@@ -66,7 +49,7 @@ for (const front of ["a node", "nginx"]) {
     const { nodes } = await startProcessCluster(t, { count: 3, flags: ["--voters=node1,node2,node3", "--insecure"] });
     await primaryOf(nodes);
     const [node, others] = [nodes[0]!, nodes.slice(1)];
-    const url = front === "nginx" ? await startNginx(t, node.port) : node.url;
+    const url = front === "nginx" ? await behindNginx(t, node.port) : node.url;
     const { page } = await openPage(t, `${url}/livez`);
     t.deepEqual(await page.evaluate(FIFTY_WATCHES), [49, ...Array.from({ length: 50 }, (_, at) => at)]);
 

@@ -10,6 +10,7 @@
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { Next } from "hono";
+import { SENDER_HEADER } from "../../core/wire/transport.ts";
 import { nonLocalReason, type NonLocalReason, type OwnMachineOptions } from "../../net/auth/own-machine.ts";
 import { digestOf, isSigned } from "../../net/auth/signature.ts";
 import type { Role, Tokens } from "../../net/auth/tokens.ts";
@@ -44,8 +45,8 @@ export interface AccessOptions {
   readonly ownMachine: OwnMachineOptions;
   /** Peers must present a certificate. */
   readonly certificates: boolean;
-  /** For the log and for GET /status. */
-  readonly onDenied: (from: string, problem: string) => void;
+  /** For the log and for GET /status. `sender`: the node id that the request claims. */
+  readonly onDenied: (from: string, problem: string, sender?: string) => void;
 }
 
 /** RFC 6750: `error` is only sent to clients that presented a token. */
@@ -70,7 +71,7 @@ export function createAccess(options: AccessOptions): Access {
 
   const deny = async (c: HttpContext, { status, problem, headers }: Denial): Promise<Response> => {
     const { incoming } = c.env;
-    onDenied(incoming.socket.remoteAddress ?? "a closed connection", problem);
+    onDenied(incoming.socket.remoteAddress ?? "a closed connection", problem, incoming.headers[SENDER_HEADER]?.toString());
     return errorResponse(c, new HttpError(status, problem, { headers: { ...headers, ...(await discardBody(incoming)) } }));
   };
 
@@ -92,7 +93,9 @@ export function createAccess(options: AccessOptions): Access {
     } else {
       c.res = await deny(c, denial);
     }
-    await signResponse(c, verdict.seal);
+    // A poll may have waited for minutes, and its response holds data.
+    if (!verdict.isKeyValid()) c.res = await deny(c, unknownSender(authorization));
+    else await signResponse(c, verdict.seal);
   };
 
   return {
@@ -150,6 +153,9 @@ function unknownSender(authorization: string): Denial {
 /** The expiry time of each connection's certificate. A connection may outlive its certificate. */
 const expiries = new WeakMap<TLSSocket, number>();
 
+const NO_CERTIFICATE =
+  "there was none: start the peer with --tls-cert. Behind a proxy that ends TLS, give all nodes a cluster key instead of --tls-cert";
+
 /** A resumed TLS session presents no certificate, so it counts as having none. */
 function checkCertificate({ socket }: IncomingMessage): Denial | undefined {
   const tls = socket as TLSSocket;
@@ -158,7 +164,7 @@ function checkCertificate({ socket }: IncomingMessage): Denial | undefined {
   if (isGood && Date.now() <= expiries.get(tls)!) return undefined;
   const isPresented = Object.keys(tls.getPeerCertificate()).length > 0;
   const code = tls.authorized ? "CERT_HAS_EXPIRED" : String(tls.authorizationError);
-  const why = isPresented ? `the one presented was rejected: ${code}` : "there was none: start the peer with --tls-cert";
+  const why = isPresented ? `the one presented was rejected: ${code}` : NO_CERTIFICATE;
   return { status: 403, problem: `peers must present a certificate from the cluster's CA, but ${why}` };
 }
 

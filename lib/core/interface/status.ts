@@ -25,6 +25,19 @@ export interface MemberView {
   readonly via?: string | undefined;
 }
 
+/** What pings and refused requests show about a peer. */
+export interface PeerFacts {
+  /** When it last went up or down. */
+  readonly sinceMs: number;
+  /** Why it is down. */
+  readonly why?: string;
+  readonly isFull?: true;
+  /** How far its machine's clock is ahead of this node's cluster time. */
+  readonly clockAheadMs?: number;
+  /** A proxy has refused its request of this size to this node. */
+  readonly refusedBytes?: number;
+}
+
 /** The node's connection to an MQTT broker. */
 export interface BrokerView {
   /** The broker's URL, without credentials. */

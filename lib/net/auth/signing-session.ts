@@ -23,14 +23,22 @@ export interface SignedResponse {
 /** Sends a request with the given Authorization header. Rejects if there is no response. */
 export type SendSigned = (line: RequestLine, body: string | Uint8Array | undefined, authorization: string) => Promise<SignedResponse>;
 
+/** The process that has sent a challenge. */
+interface Receiver {
+  readonly base: string;
+  /** Its clock minus this node's. */
+  readonly aheadMs: number;
+}
+
+/** A load balancer that takes turns reaches the same node again within this many requests. */
+const BALANCED_ATTEMPTS_MAX = 16;
+
 export class SigningSession {
   readonly #keys: () => ClusterKeys;
   readonly #nowMs: () => number;
   readonly #session = randomBytes(NAME_BYTES).toString("base64url");
   #count = 0;
-  #base = "";
-  /** The peer's clock minus this node's. */
-  #aheadMs = 0;
+  #receiver: Receiver = { base: "", aheadMs: 0 };
 
   constructor(keys: () => ClusterKeys, nowMs: () => number = () => performance.now()) {
     this.#keys = keys;
@@ -39,26 +47,37 @@ export class SigningSession {
 
   /** Rejects with `peer-failed` if the response is not signed with the same key as the request. */
   async exchange(line: RequestLine, body: string | Uint8Array | undefined, send: SendSigned): Promise<SignedResponse> {
-    if (this.#base === "") await this.#exchangeOnce({ ...line, method: "POST", path: "/peer" }, undefined, send);
-    const response = await this.#exchangeOnce(line, body, send);
-    return response.status === 401 ? this.#exchangeOnce(line, body, send) : response;
+    if (this.#receiver.base === "") await this.#exchangeOnce(this.#receiver, { ...line, method: "POST", path: "/peer" }, undefined, send);
+    let response = await this.#exchangeOnce(this.#receiver, line, body, send);
+    const receiver = this.#receiver;
+    for (let attempts = 0; response.status === 401 && attempts < BALANCED_ATTEMPTS_MAX; attempts++) {
+      response = await this.#exchangeOnce(receiver, line, body, send);
+      // Only a refusal by another process is worth a further attempt.
+      if (response.status === 401 && readChallenge(response.body).base === receiver.base) break;
+    }
+    return response;
   }
 
   /** The Authorization header for a request whose response needs no check. Valid only after an exchange. */
   authorize(line: RequestLine): string {
-    return this.#sign(line, undefined).authorization;
+    return this.#sign(this.#receiver, line, undefined).authorization;
   }
 
-  #sign(line: RequestLine, body: string | Uint8Array | undefined) {
+  #sign({ base, aheadMs }: Receiver, line: RequestLine, body: string | Uint8Array | undefined) {
     const key = this.#keys()[0] as KeyObject;
-    const timeMs = Math.max(0, Math.round(this.#nowMs() + this.#aheadMs));
-    const claim = { base: this.#base, timeMs, session: this.#session, count: this.#count++, digest: digestOf(body ?? "") };
+    const timeMs = Math.max(0, Math.round(this.#nowMs() + aheadMs));
+    const claim = { base, timeMs, session: this.#session, count: this.#count++, digest: digestOf(body ?? "") };
     const mac = requestMac(key, claim, line);
     return { key, mac, authorization: writeAuthorization(claim, mac) };
   }
 
-  async #exchangeOnce(line: RequestLine, body: string | Uint8Array | undefined, send: SendSigned): Promise<SignedResponse> {
-    const { key, mac, authorization } = this.#sign(line, body);
+  async #exchangeOnce(
+    receiver: Receiver,
+    line: RequestLine,
+    body: string | Uint8Array | undefined,
+    send: SendSigned,
+  ): Promise<SignedResponse> {
+    const { key, mac, authorization } = this.#sign(receiver, line, body);
     const response = await send(line, body, authorization);
     const expected = responseMac(key, mac, response.status, response.body);
     if (!sameMac(expected, response.seal)) throw new ConcordError("peer-failed", signatureProblem(response));
@@ -68,8 +87,7 @@ export class SigningSession {
 
   #applyChallenge(body: Uint8Array): void {
     const { base, timeMs } = readChallenge(body);
-    this.#base = base;
-    this.#aheadMs = timeMs - this.#nowMs();
+    this.#receiver = { base, aheadMs: timeMs - this.#nowMs() };
   }
 }
 

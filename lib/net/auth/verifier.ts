@@ -21,9 +21,15 @@ export type Verdict =
   /** Not signed with a key of this cluster. */
   | { readonly kind: "stranger" }
   /** Correctly signed, but stale, replayed or meant for another process. The 401 response carries a challenge. */
-  | { readonly kind: "again"; readonly challenge: string; readonly seal: Seal }
-  | { readonly kind: "full"; readonly seal: Seal }
-  | { readonly kind: "peer"; readonly digest: string; readonly seal: Seal };
+  | (Signed & { readonly kind: "again"; readonly challenge: string })
+  | (Signed & { readonly kind: "full" })
+  | (Signed & { readonly kind: "peer"; readonly digest: string });
+
+interface Signed {
+  readonly seal: Seal;
+  /** False once the request's key has been removed. */
+  readonly isKeyValid: () => boolean;
+}
 
 /** Signs the response to the request. */
 export type Seal = (status: number, body: string | Uint8Array) => string;
@@ -57,19 +63,19 @@ export class Verifier {
     const { claim, mac } = read;
     const key = this.#keys().find((each) => sameMac(requestMac(each, claim, line), mac));
     if (key === undefined) return { kind: "stranger" };
-    const seal = sealOf(key, mac);
+    const signed = { seal: sealOf(key, mac), isKeyValid: () => this.#keys().some((each) => each.equals(key)) };
     const nowMs = this.#nowMs();
     const isFresh = claim.base === this.#base && Math.abs(nowMs - claim.timeMs) <= WINDOW_MS;
-    if (!isFresh) return this.#challenge(seal, nowMs);
+    if (!isFresh) return this.#challenge(signed, nowMs);
     const sender = this.#senderOf(claim.session, nowMs);
-    if (sender === undefined) return { kind: "full", seal };
+    if (sender === undefined) return { kind: "full", ...signed };
     sender.lastMs = nowMs;
-    return sender.window.accept(claim.count) ? { kind: "peer", digest: claim.digest, seal } : this.#challenge(seal, nowMs);
+    return sender.window.accept(claim.count) ? { kind: "peer", digest: claim.digest, ...signed } : this.#challenge(signed, nowMs);
   }
 
-  #challenge(seal: Seal, nowMs: number): Verdict {
+  #challenge(signed: Signed, nowMs: number): Verdict {
     const challenge: Challenge = { base: this.#base, timeMs: Math.round(nowMs) };
-    return { kind: "again", challenge: JSON.stringify({ error: "sign it again, with this base and time", ...challenge }), seal };
+    return { kind: "again", challenge: JSON.stringify({ error: "sign it again, with this base and time", ...challenge }), ...signed };
   }
 
   /** Returns undefined if the session table is full. */

@@ -12,12 +12,17 @@ const TIMEOUT_MS = 1_000;
 /** Routers on a slow link usually buffer one or two seconds of traffic, sometimes more. */
 const LONG_TIMEOUT_MS = 8_000;
 
+/** Node.js gives each address of a name but the last only 250 ms. Half of the timeout leaves the other half to a second address. */
+export function perAddress(timeoutMs: number): { readonly autoSelectFamilyAttemptTimeout: number } {
+  return { autoSelectFamilyAttemptTimeout: forSlowLinks(TIMEOUT_MS / 2, timeoutMs) };
+}
+
 /** `respondedRecently` selects the longer timeout. Both grow with `timeoutMs`, the node's `--timeout`. */
 export function connectorOf(tls: TlsTexts | undefined, timeoutMs: number, respondedRecently: () => boolean): buildConnector.connector {
   const secured = tls && ({ cert: tls.cert, key: tls.key, ca: tls.ca, minVersion: TLS_VERSION_MIN } as const);
   const quickMs = forSlowLinks(TIMEOUT_MS, timeoutMs);
-  const quick = buildConnector({ timeout: quickMs, ...secured });
-  const slow = buildConnector({ timeout: forSlowLinks(LONG_TIMEOUT_MS, timeoutMs), ...secured });
+  const quick = buildConnector({ timeout: quickMs, ...perAddress(timeoutMs), ...secured });
+  const slow = buildConnector({ timeout: forSlowLinks(LONG_TIMEOUT_MS, timeoutMs), ...perAddress(timeoutMs), ...secured });
   const noConnection = () => new Error(`no connection within ${Math.round(quickMs / 1_000)} s`);
   const congested = () => new DOMException("the link is congested, or the peer is down", "TimeoutError");
   return (options, callback) => {

@@ -9,8 +9,8 @@
  *
  * Pushes and heartbeats use a lasting connection instead, where the peer offers one (stream.ts).
  *
- * A message that finds no `/peer` route is passed to base-peer.ts, which decides whether the peer is a base-protocol node. With a cluster key, requests are
- * signed and unsigned responses are rejected (lib/net/auth/signing-session.ts), which excludes base-protocol nodes.
+ * A message that finds no `/peer` route is passed to base-peer.ts, which decides whether the peer is a base-protocol node. With a cluster
+ * key, requests are signed and unsigned responses are rejected (lib/net/auth/signing-session.ts), which excludes base-protocol nodes.
  */
 import { Pool } from "undici";
 import type { ClusterKeys } from "../auth/cluster-key.ts";
@@ -22,7 +22,7 @@ import { decodeSteps } from "../../core/wire/frame.ts";
 import { isStreamed, rowOf, type Message } from "../../core/wire/message.ts";
 import { PAGES_FOLLOW } from "../../core/wire/pages.ts";
 import { STREAM_FRAME_BYTES_MAX, STREAM_HEADER, STREAM_PATH } from "../../core/wire/stream.ts";
-import type { Transport } from "../../core/wire/transport.ts";
+import { SENDER_HEADER, type Transport } from "../../core/wire/transport.ts";
 import { connectorOf } from "./connector.ts";
 import { requestOf, type Exchange } from "./frame-request.ts";
 import { reasonOf, reasonOfResponse, wasStale } from "./http-reason.ts";
@@ -33,6 +33,8 @@ import { PeerStream, StreamClosed } from "./stream.ts";
 export interface HttpTransportOptions {
   /** The base URL under which the peers know this node. */
   readonly address: string;
+  /** Returns this node's id, in hexadecimal. */
+  readonly id?: (() => string) | undefined;
   /** A request is aborted after this time without progress. */
   readonly timeoutMs: number;
   /** Connections stay open from one ping to the next, if the peer allows it. */
@@ -51,6 +53,8 @@ export interface TransportListeners {
   moving?(to: string, exchange: number, received: boolean): void;
   /** The peer has closed an idle connection, as an exiting process does. */
   hungUp?(to: string): void;
+  /** A request has got a response, possibly from a proxy. */
+  responded?(to: string, status: number, sentBytes: number): void;
   /** Whether the peer is known to support only the base protocol, so that it is sent no frames. */
   isBasePeer?(to: string): boolean;
   /** Passes on a message for such a peer, or one that has found no `/peer` route. */
@@ -104,6 +108,7 @@ const KEEP_ALIVE_MS_MAX = 70_000;
 export const BASE_STATUSES: ReadonlySet<number> = new Set([404, 405, 501]);
 
 interface HttpPeer extends Paging {
+  readonly address: string;
   readonly pool: Pool;
   readonly stream: PeerStream;
   /** The path of the base URL, without a trailing slash. */
@@ -117,6 +122,8 @@ interface HttpPeer extends Paging {
   lastReceivedMs: number;
   /** The peer has replied with extras (lib/core/wire/extras.ts), so it can also read them. Older nodes never do. */
   readsExtras?: boolean;
+  /** It has refused this node's key or certificate in its last response. */
+  hasRefused?: boolean;
 }
 
 interface Paged {
@@ -156,11 +163,19 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
     if (peer.inFlight >= IN_FLIGHT_MAX) throw new ConcordError("overloaded", `${IN_FLIGHT_MAX} requests to the peer are already waiting`);
     peer.inFlight++;
     const timeout = new IdleTimeout(options.timeoutMs + (sent.waitMs ?? 0), onMoving);
+    const send = async (request: Exchange): Promise<SignedResponse & Paged> => {
+      const sender = peer.hasRefused === true && options.id !== undefined ? { [SENDER_HEADER]: options.id() } : {};
+      const response = await sendOnce(peer, { ...request, headers: { ...request.headers, ...sender } }, timeout);
+      // A signed 401 is only a challenge.
+      peer.hasRefused = response.status === 403 || (response.status === 401 && response.seal === "");
+      listeners?.responded?.(peer.address, response.status, request.body?.length ?? 0);
+      return response;
+    };
     try {
-      if (peer.session === undefined) return await sendOnce(peer, sent, timeout);
+      if (peer.session === undefined) return await send(sent);
       const line = { method: sent.method, path: sent.path, from: sent.headers["from"] ?? "" };
       return await peer.session.exchange(line, sent.body, ({ method, path }, body, authorization) =>
-        sendOnce(peer, { method, path, body, headers: { ...sent.headers, authorization } }, timeout),
+        send({ method, path, body, headers: { ...sent.headers, authorization } }),
       );
     } finally {
       timeout.end();
@@ -290,7 +305,7 @@ function openPeer(
   pool.on("disconnect", (_origin, _targets, error) => isHangUp(error) && onHungUp());
   const headers = () => ({ from, ...(session && { authorization: session.authorize({ method: "GET", path: STREAM_PATH, from }) }) });
   const stream = new PeerStream({ url: url.origin + path + STREAM_PATH, tls, timeoutMs, idleMs: KEEP_ALIVE_MS, headers, onHungUp });
-  const peer: HttpPeer = { pool, stream, path, session, tls, inFlight: 0, lastReceivedMs: -Infinity, pages: undefined };
+  const peer: HttpPeer = { address, pool, stream, path, session, tls, inFlight: 0, lastReceivedMs: -Infinity, pages: undefined };
   return peer;
 }
 

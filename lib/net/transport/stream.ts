@@ -9,6 +9,7 @@ import type { WebSocket } from "ws";
 import { decodeEnvelope, encodeEnvelope, ENVELOPE_BYTES_MAX, STREAM_REQUESTS_MAX } from "../../core/wire/stream.ts";
 import type { SignedResponse } from "../auth/signing-session.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
+import { perAddress } from "./connector.ts";
 
 export interface StreamOptions {
   readonly url: string;
@@ -91,7 +92,7 @@ export class PeerStream {
     const { url, tls, timeoutMs } = this.#options;
     const secured = tls && ({ cert: tls.cert, key: tls.key, ca: tls.ca, minVersion: TLS_VERSION_MIN } as const);
     const limits = { maxPayload: ENVELOPE_BYTES_MAX, perMessageDeflate: false, handshakeTimeout: timeoutMs, autoPong: false };
-    const socket = new WebSocket(url, { ...limits, ...secured, headers: this.#options.headers() });
+    const socket = new WebSocket(url, { ...limits, ...perAddress(timeoutMs), ...secured, headers: this.#options.headers() });
     this.#socket = socket;
     // A close event follows every error.
     socket.on("error", () => undefined);

@@ -1,6 +1,7 @@
 /** A node's HTTP connections to its peers, with reverse polls where only one side can connect. links.ts passes their messages on. */
 import type { Node } from "../../cluster/node/node.ts";
 import { ReversePolling } from "../../cluster/node/reverse-poll.ts";
+import { formatIncarnation } from "../../core/data/dot.ts";
 import type { MemberView } from "../../core/interface/status.ts";
 import type { Clock } from "../../core/ports.ts";
 import { createHttpTransport, type HttpTransport, type HttpTransportOptions } from "../../net/transport/http.ts";
@@ -25,8 +26,8 @@ export interface HttpLinks {
 }
 
 export function createHttpLinks(node: Node, clock: Clock, options: HttpTransportOptions, limits: LinkLimits = {}): HttpLinks {
-  const { membership } = node.replica;
-  const http = createHttpTransport(options);
+  const { membership, self } = node.replica;
+  const http = createHttpTransport({ ...options, id: () => formatIncarnation(self.id) });
   const reversePolling = new ReversePolling({
     address: options.address,
     transport: http,

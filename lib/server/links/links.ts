@@ -16,6 +16,7 @@ import type { Replica } from "../../cluster/replica/replica.ts";
 import { createBaseMemory } from "../../net/transport/base-memory.ts";
 import { createBasePeers } from "../../net/transport/base-peer.ts";
 import type { HttpLinks } from "./http-links.ts";
+import { ProxyLimits } from "./proxy-limits.ts";
 import type { NodePart } from "../parts.ts";
 
 export interface LinksDeps {
@@ -50,6 +51,7 @@ export function createLinks({ node, httpLinks, keyspace, broker, log, isFilling 
     receive: (from, message) => node.receive(from, message),
     unreachable: (to, why) => node.unreachable(to, why),
   });
+  const proxyLimits = new ProxyLimits(log);
   http.attach({
     receive(from, message) {
       if (message.kind === "pong" && isUnexpected(node.replica, from, message)) http.disconnect(from);
@@ -58,6 +60,7 @@ export function createLinks({ node, httpLinks, keyspace, broker, log, isFilling 
     unreachable: (to, why) => reversePolling.unreachable(to, why),
     hungUp: (to) => node.hungUp(to),
     moving: (to, exchange, received) => node.moving(to, exchange, received),
+    responded: (to, status, sentBytes) => proxyLimits.onResponse(to, status, sentBytes),
     isBasePeer: (to) => basePeers.isBase(to),
     // A peer that uses reverse polls is unreachable, so the server at its address is something else.
     sendToBasePeer(to, message) {
@@ -68,7 +71,7 @@ export function createLinks({ node, httpLinks, keyspace, broker, log, isFilling 
   return {
     transport: {
       send(to, message) {
-        if (!isAtBroker(to)) reversePolling.send(to, message);
+        if (!isAtBroker(to)) reversePolling.send(to, proxyLimits.withExtras(to, message));
         else if (broker === undefined) node.unreachable(to, "this node is not connected to a broker");
         else broker.send(to, message);
       },
@@ -93,6 +96,7 @@ export function createLinks({ node, httpLinks, keyspace, broker, log, isFilling 
     get isDiscovering() {
       return broker?.isDiscoveryDone === false;
     },
+    attention: () => proxyLimits.attention(),
     start: () => broker?.begin(),
     onEvent(event) {
       if (event.kind === "push-dropped") basePeers.forget(event.peer);

@@ -2,6 +2,7 @@
  * Problems that need an operator. Each text states the problem and then the fix. The status lists them. `/readyz` is public and must not
  * reveal addresses, so it only reports that there are some.
  */
+import { INCARNATIONS_MAX } from "../../core/data/codec.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import type { NodeStatus } from "../../core/interface/kv.ts";
 import type { RepairReceipt, UnreachedPeer } from "../../core/interface/output.ts";
@@ -57,6 +58,16 @@ export function attentionOfHeld(held: readonly HeldFor[], rows: readonly GossipM
         ? `${problem} Start the broker.`
         : `${problem} Start it, or if it is gone for good, run: concord forget ${isAmbiguous ? formatIncarnation(id) : name}`;
     });
+}
+
+/** Warns at half of the limit, which leaves as much time again to plan the move. */
+export function attentionOfWriters(stores: readonly Store[]): string[] {
+  const count = Math.max(0, ...stores.map(({ context }) => context.incarnationCount));
+  if (2 * count < INCARNATIONS_MAX) return [];
+  return [
+    `This cluster has had ${count} of at most ${INCARNATIONS_MAX} writers, and each restart adds one. At the limit, restarted nodes refuse writes. ` +
+      "Restart less often, and plan to move the data into a new cluster: see examples/manual/restarting.md.",
+  ];
 }
 
 export function refusedText({ peer, why }: { readonly peer: string; readonly why: string }): string {

@@ -9,6 +9,7 @@ import type { Clock } from "../../core/ports.ts";
 import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import type { HttpTransport } from "../../net/transport/http.ts";
 import type { HttpLinks } from "../links/http-links.ts";
+import type { FactsOf } from "./peer-facts.ts";
 
 export interface ClusterDeps {
   readonly name: string;
@@ -16,6 +17,7 @@ export interface ClusterDeps {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly links: Pick<HttpLinks, "request" | "sideOf">;
+  readonly factsOf: FactsOf;
   /** This node's own GET /status. */
   readonly status: (withHistory: boolean) => object;
   /** The number of keys that a client must resolve. */
@@ -36,7 +38,7 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
   const inFlight = new Map<string, Promise<StatusResult>>();
 
   const statusOf = (member: ClusterMember, withHistory: boolean): Promise<StatusResult> => {
-    if (!member.isUp) return Promise.resolve({ why: member.whyDown ?? "it has not answered yet" });
+    if (!member.isUp) return Promise.resolve({ why: deps.factsOf(member).why ?? "it has not answered yet" });
     if (links.sideOf(member.address) === "peer") return Promise.resolve({ why: "it reaches this node, and this node cannot reach it" });
     const path = withHistory ? "/status?history=true" : "/status";
     const url = `${member.route}${path}`;
@@ -60,14 +62,24 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
     const now = clock.now();
     const here = { name, address, state: "up", asked: true, status: status(withHistory) };
     const others = members.map((member, at) => {
-      const { currentAddress: peer, sinceMs, roundTripMs } = member;
+      const { currentAddress: peer, roundTripMs } = member;
       const state = STATES[member.status];
-      const isSpoke = !member.listed && replica.members.hasRelays && links.sideOf(member.address) === "peer";
+      const polls = links.sideOf(member.address) === "peer" || (!member.isUp && member.isSpoke);
+      const isSpoke = polls && !member.listed && replica.members.hasRelays;
       const lagMs = member.lagMs(now.monotonicMs);
-      return { name: member.name, address: peer, state, sinceMs, roundTripMs, lagMs, ...(isSpoke && { isSpoke }), ...results[at] };
+      return {
+        name: member.name,
+        address: peer,
+        state,
+        ...deps.factsOf(member),
+        roundTripMs,
+        lagMs,
+        ...(isSpoke && { isSpoke }),
+        ...results[at],
+      };
     });
     const remote = replica.members.relays.remote.map(({ id: _id, hasJoined: _hasJoined, ...member }) => {
-      return { ...member, state: member.via === undefined ? "down" : "up", isSpoke: true };
+      return { ...member, state: member.via === undefined ? "down" : "up", isSpoke: true, isRemote: true };
     });
     return { nowMs: Math.round(now.wallMs), nodes: [here, ...others, ...remote], ...(conflicts !== undefined && { conflicts }) };
   };

@@ -15,7 +15,15 @@ import type { NodeTime } from "../node-time.ts";
 import { primarySettingsOf, type NodeOptions } from "../options.ts";
 import type { NodeParts } from "../parts.ts";
 import { createAbout, requestsOf } from "./about.ts";
-import { aloneText, attentionOf, attentionOfHeld, attentionOfMembers, attentionOfOlder, SEE_STATUS } from "./attention.ts";
+import {
+  aloneText,
+  attentionOf,
+  attentionOfHeld,
+  attentionOfMembers,
+  attentionOfOlder,
+  attentionOfWriters,
+  SEE_STATUS,
+} from "./attention.ts";
 import { createCluster } from "./cluster.ts";
 import { createConflictCount } from "./conflicts.ts";
 import { EventCounters } from "./counters.ts";
@@ -23,6 +31,7 @@ import { refusedOf } from "./health.ts";
 import { createHistory } from "./history.ts";
 import type { Line } from "./log-lines.ts";
 import { createNodeMetrics, type MetricsDeps } from "./metrics.ts";
+import type { FactsOf } from "./peer-facts.ts";
 import { reportPrimary } from "./primary.ts";
 
 export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "node" | "clock" | "redis" | "grpc" | "broker"> {
@@ -36,6 +45,7 @@ export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "n
   readonly runner: CommandRunner;
   readonly links: HttpLinks;
   readonly access: Pick<NodeAccess, "certificateUntilMs" | "renewalFault">;
+  readonly factsOf: FactsOf;
   readonly time: NodeTime;
   readonly lineOf: (event: ReplicaEvent) => Line | undefined;
   readonly notReady: () => string | undefined;
@@ -74,6 +84,7 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
     ...attentionOfMembers(replica.members, hasVoters),
     ...attentionOfOlder(replica.membership.members(), kv.stores.all()),
     ...attentionOfHeld(heldIn(replica.placement.copies), replica.members.rows, deps.time.clock.now().wallMs),
+    ...attentionOfWriters(kv.stores.all()),
     ...parts.attention(),
   ];
   const others = () => ({

@@ -4,6 +4,7 @@ import { clockTime, count, duration, listed, plural, sentence, size, keyText } f
 import { layoutFindings } from "./layout-findings.ts";
 import { primariesIn, primaryFindings, twoPrimaries } from "./primary.ts";
 import { ringFindings } from "./ring-findings.ts";
+import { absenceOf, behindLostHub, clockFindings, lostHubFindings, siteFindings } from "./site-findings.ts";
 import { isUp, findOutliers, mayBeCutOff } from "./verdict.ts";
 
 export interface Finding {
@@ -20,10 +21,10 @@ export interface Finding {
 export const PROBE_PREFIX = "concord-doctor-";
 
 const DAY_MS = 86_400_000;
-const CLOCK_MS_MAX = 2_000;
 
 export function findingsIn(cluster: Cluster): Finding[] {
-  const ofNodes = cluster.nodes.flatMap((node) => nodeFindings(node, cluster));
+  const lost = behindLostHub(cluster);
+  const ofNodes = cluster.nodes.flatMap((node) => (lost.includes(node) ? [] : nodeFindings(node, cluster)));
   // Every node reports a missing etcd member in the same words.
   const isRepeat = ({ text }: Finding, at: number) =>
     text.startsWith("The etcd group") && ofNodes.findIndex((one) => one.text === text) < at;
@@ -32,6 +33,7 @@ export function findingsIn(cluster: Cluster): Finding[] {
     ...twoPrimaries(primariesIn(cluster).map(nameOf)),
     ...sharedNames(cluster),
     ...distinct,
+    ...lostHubFindings(lost),
     ...primaryFindings(cluster),
     ...groupFindings(cluster),
     ...etcdVersions(cluster),
@@ -68,6 +70,7 @@ function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
   }
   if (state === "down" && why === "it led to this node itself")
     return [{ what: `${node.address} leads to the node that joins through it`, isBad: true, text: "Name another member in --join." }];
+  if (state === "down" && node.isSpoke === true) return [absenceOf(node, nowMs)];
   if (state === "down") {
     const cause = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(why)}`;
     if (mayBeCutOff(cluster)) {
@@ -79,13 +82,15 @@ function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
   }
   if (state === "unknown")
     return [{ what: `${name} has not responded yet`, isBad: false, text: "Check that it is running and that its address is correct." }];
-  if (node.isSpoke === true) return [];
+  if (node.isSpoke === true) return siteFindings(name, node);
   if (status === undefined) return [{ what: `${name} did not report its status`, isBad: false, text: sentence(why ?? "no response") }];
   const findings: Finding[] = status.attention.map((text) => ({ what: `${name} needs a decision`, isBad: true, text: sentence(text) }));
   if (status.stopped !== undefined)
     findings.unshift({ what: `${name} is not accepting writes`, isBad: true, text: sentence(status.stopped) });
   findings.push(...slotFindings(name, status));
-  return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...clockFindings(name, status)];
+  // While its time is a guess, a node finds its own clock right.
+  const clock = clockFindings(name, node.clockAheadMs ?? status.clock?.aheadMs);
+  return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...clock];
 }
 
 /** A refused connection means that the machine is reachable, so the network is not the cause. A missing flag names its own remedy. */
@@ -126,13 +131,6 @@ function rejectionFindings(name: string, { history }: NodeReport, nowMs: number)
   return [{ what: `${name} refused ${plural(refusals.length, "request")} in the last hour`, isBad: false, text }];
 }
 
-function clockFindings(name: string, { clock }: NodeReport): Finding[] {
-  const offMs = Math.abs(clock?.aheadMs ?? 0);
-  if (offMs < CLOCK_MS_MAX) return [];
-  const text = "Values are safe, but its log timestamps are wrong. Enable NTP on that machine.";
-  return [{ what: `The clock of ${name} is ${duration(offMs)} off`, isBad: false, text }];
-}
-
 function differences({ nodes }: Cluster): Finding[] {
   const { odd, forMs } = findOutliers(nodes);
   return odd.map((node): Finding => {
@@ -143,7 +141,9 @@ function differences({ nodes }: Cluster): Finding[] {
   });
 }
 
-function progressOf({ status, address }: ClusterNode, nodes: readonly ClusterNode[]): string {
+function progressOf({ status, address, isFull, refusedBytes }: ClusterNode, nodes: readonly ClusterNode[]): string {
+  if (isFull === true) return "No repair will help while its disk is full.";
+  if (refusedBytes !== undefined) return "No repair will help while a proxy refuses its requests.";
   const repairing = status?.repairing ?? nodes.find((node) => node.status?.repairing?.peer === address)?.status?.repairing;
   if (repairing !== undefined) {
     const { entriesIn, entriesExpected, bytesIn, leftMs } = repairing;

@@ -32,7 +32,7 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
           </tr>
         </thead>
         <tbody>
-          {nodes.map((node) => {
+          {inOrder(nodes).map((node) => {
             const { address, asked, status } = node;
             const at = address.replace(/^https?:\/\//, "");
             // The last figures of an unreachable node are stale, so hide them.
@@ -40,16 +40,17 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
             const zone = zones.find((one) => one.nodes.includes(nameOf(node)));
             const rate = rates.get(address)?.at(-1);
             return (
-              <tr key={address}>
+              <tr key={`${node.name} ${address}`}>
                 <td>
                   <strong>{nameOf(node)}</strong> <span class="soft small">{at !== node.name && at}</span>{" "}
                   {zone !== undefined && <span class="tag zone">{zone.name}</span>}{" "}
+                  {node.isSpoke === true && <span class="tag">spoke</span>}
                   {primariesIn(cluster).includes(node) && <span class="tag leader">primary</span>}
                   {status?.primary?.whyCutOff !== undefined && <span class="tag down">refuses requests</span>}
                 </td>
                 <td>
                   {status === undefined ? (
-                    "–"
+                    dataOf(node)
                   ) : isRing ? (
                     plural(status.partitions?.here?.length ?? 0, "partition")
                   ) : (
@@ -68,8 +69,25 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
           })}
         </tbody>
       </table>
+      {nodes.some(({ isSpoke }) => isSpoke) && (
+        <p class="soft small">This node cannot dial a spoke, so only the spoke's own page has its keys and writes.</p>
+      )}
     </section>
   );
+}
+
+/** Spokes come last, and by name, because they call in any order. */
+function inOrder(nodes: readonly ClusterNode[]): ClusterNode[] {
+  const spokes = nodes.filter(({ isSpoke }) => isSpoke).sort((a, b) => nameOf(a).localeCompare(nameOf(b), "en", { numeric: true }));
+  return [...nodes.filter(({ isSpoke }) => isSpoke !== true), ...spokes];
+}
+
+/** For a node without a status, in the words of `concord members`. */
+function dataOf(node: ClusterNode): string {
+  const { lagMs, isSpoke } = node;
+  if (isSpoke !== true || lagMs === undefined) return "–";
+  if (!isUp(node)) return `last in sync ${duration(lagMs)} ago`;
+  return lagMs === 0 ? "in sync" : "differs";
 }
 
 function Figure({ name, children }: { readonly name: string; readonly children: string }) {
@@ -81,7 +99,8 @@ function Figure({ name, children }: { readonly name: string; readonly children: 
 }
 
 /** Uptime is reported by the node itself, downtime by the queried node. */
-function stateOf({ state, sinceMs, status }: ClusterNode, cluster: Cluster): string {
+function stateOf({ state, sinceMs, status, via }: ClusterNode, cluster: Cluster): string {
+  if (via !== undefined) return `up via ${via}`;
   const word = state === "down" && mayBeCutOff(cluster) ? "unreachable" : STATES[state];
   const forMs = state === "up" ? status?.uptimeMs : sinceMs === undefined ? undefined : cluster.nowMs - sinceMs;
   return forMs === undefined || state === "unknown" ? word : `${word} ${duration(forMs)}`;

@@ -62,7 +62,8 @@ function describeOutage(nodes: readonly ClusterNode[]): string {
  * connection suggests an ended process, but a firewall can refuse too, and with voters that mistake would found a second cluster.
  */
 export function mayBeCutOff({ nodes }: Cluster): boolean {
-  const down = nodes.filter(({ state }) => state === "down");
+  // Spokes that have stopped calling say nothing about their hub's network.
+  const down = nodes.filter(({ state, isSpoke, isRemote }) => state === "down" && (isSpoke !== true || isRemote === true));
   if (nodes.some(isSilent) && (votersInEffect(nodes[0]!.status?.primary)?.spare ?? 0) < 0) return true;
   return 2 * down.length >= nodes.length && down.some(({ why }) => why !== undefined && !/^(?:connection refused|it )/.test(why));
 }

@@ -113,6 +113,30 @@ test("the sender recovers after the receiver restarts", async (t) => {
   t.deepEqual(world.accepted, ["one", "two"]);
 });
 
+test("behind a load balancer that takes turns, each request is accepted once", async (t) => {
+  for (const count of [2, 3, 9]) {
+    const world = createWorld();
+    const verifiers = Array.from({ length: count }, () => new Verifier(() => [old]));
+    world.change.request = (sent) => {
+      world.verifier = verifiers[world.sent.length % count]!;
+      return sent;
+    };
+    for (const body of ["one", "two", "three"]) await world.say(body);
+    t.deepEqual(world.accepted, ["one", "two", "three"], `${count} nodes`);
+  }
+});
+
+test("a request that always arrives too late is sent only twice", async (t) => {
+  const world = createWorld();
+  await world.say("one");
+  world.change.request = (sent) => {
+    world.now.receiver += 31_000;
+    return sent;
+  };
+  t.is((await world.say("slow")).status, 401);
+  t.is(world.sent.filter(({ body }) => body === "slow").length, 2);
+});
+
 test("changing any part of a request invalidates its signature", async (t) => {
   const changes: readonly (readonly [what: string, change: (sent: Sent) => Sent])[] = [
     ["method", (sent) => ({ ...sent, line: { ...sent.line, method: "GET" } })],

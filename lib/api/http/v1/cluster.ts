@@ -12,6 +12,7 @@ const node = v.object({
   sinceMs: v.optional(v.pipe(v.number(), v.description("When the node last went up or down."))),
   roundTripMs: v.optional(v.number()),
   lagMs: v.optional(v.pipe(v.number(), v.description("How long its data has differed from the responding node's; 0 if it is the same."))),
+  ...schemas.peerFacts,
   status: v.optional(
     v.pipe(v.record(v.string(), v.unknown()), v.description("Its response to GET /status; absent if the request failed.")),
   ),

@@ -6,6 +6,7 @@ import * as v from "valibot";
 import { HttpError } from "../../../net/http/errors.ts";
 import { json } from "../exchange/response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
+import * as schemas from "./schemas.ts";
 
 const member = v.object({
   id: v.pipe(v.string(), v.description("Stays the same as long as the node keeps its data folder.")),
@@ -18,6 +19,7 @@ const member = v.object({
   lagMs: v.optional(v.pipe(v.number(), v.description("How long its data has differed."))),
   joined: v.pipe(v.boolean(), v.description("It joined explicitly, so it stays a member until it leaves or is forgotten.")),
   why: v.optional(v.pipe(v.string(), v.description("Why it is down."))),
+  ...schemas.peerFacts,
   via: v.optional(v.pipe(v.string(), v.description("The member that relays to it, if the responding node cannot dial it."))),
 });
 

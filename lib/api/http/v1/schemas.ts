@@ -133,3 +133,10 @@ export const valueMembers = {
   contentType: v.optional(v.pipe(v.string(), v.description("The media type; absent for JSON."))),
   encoding: v.optional(v.pipe(v.literal("base64"), v.description("Absent for JSON and for text."))),
 } as const;
+
+/** What the responding node knows about a peer that is up. */
+export const peerFacts = {
+  isFull: v.optional(v.pipe(v.literal(true), v.description("Its disk has no room for new values."))),
+  clockAheadMs: v.optional(v.pipe(v.number(), v.description("How far its machine's clock is ahead of the cluster time."))),
+  refusedBytes: v.optional(v.pipe(v.number(), v.description("A proxy has refused its request of this size to the responding node."))),
+};

@@ -148,6 +148,7 @@ test("a peer that does not respond blocks nothing, and gets no second request me
     ...{ name: "n", address: "http://n", deadlineMs: 1, status: () => ({}), conflicts: async () => undefined },
     replica: { membership: { members: () => [member] }, members: { relays: { remote: [] } } } as never,
     clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
+    factsOf: () => ({ sinceMs: 1 }),
     links: { request: hangs, sideOf: () => undefined },
   });
   for (let i = 0; i < 2; i++)
@@ -167,6 +168,7 @@ test("a peer's error is reported in place of its status", async (t) => {
       ...{ name: "n", address: "http://n", status: () => ({}), conflicts: async () => undefined },
       replica: { membership: { members: () => [member] }, members: { relays: { remote: [] } } } as never,
       clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
+      factsOf: () => ({ sinceMs: 1 }),
       links: { request: () => Promise.resolve({ status, body: Buffer.from(text) }), sideOf: () => undefined },
     });
     t.like(await getCluster(false), { nodes: [{ name: "n" }, { state: "up", why }] });

@@ -1,0 +1,27 @@
+/** What this node knows about a peer without asking for its status. For a spoke, which it cannot ask, that is all that operators see. */
+import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import type { PeerFacts } from "../../core/interface/status.ts";
+import type { Refusal } from "./denials.ts";
+
+export type FactsOf = (member: ClusterMember) => PeerFacts;
+
+export function createPeerFacts({ members, time }: Replica, refusalOf: (id: string) => Refusal | undefined): FactsOf {
+  const factsIfUp: FactsOf = (member) => {
+    const { unfit, refusedBytes } = member;
+    const clockAheadMs = time.clockAheadMs(member);
+    return {
+      sinceMs: Math.round(member.sinceMs),
+      ...(unfit === "full" && { isFull: true }),
+      ...(clockAheadMs !== undefined && { clockAheadMs: Math.round(clockAheadMs) }),
+      ...(refusedBytes !== undefined && { refusedBytes }),
+    };
+  };
+  const factsIfDown: FactsOf = ({ id, isSpoke, sinceMs, lastSeenMs, whyDown }) => {
+    const refusal = refusalOf(id);
+    const why = refusal !== undefined && refusal.atMs > lastSeenMs ? `it calls, but is refused: ${refusal.problem}` : whyDown;
+    // The last contact outlasts a restart of this node.
+    const contactMs = isSpoke ? members.contacts.holders.find((holder) => holder.id === id)?.contactMs : undefined;
+    return { sinceMs: Math.round(Math.min(sinceMs, contactMs ?? Infinity)), ...(why !== undefined && { why }) };
+  };
+  return (member) => (member.isUp ? factsIfUp(member) : factsIfDown(member));
+}

@@ -1,0 +1,52 @@
+/** The problems that a node sees in a peer without that peer's status, as a hub does in its spokes. */
+import type { PeerFacts } from "../../core/interface/status.ts";
+import { clockTime, duration, listed, sentence, size } from "../format.ts";
+import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
+import type { Finding } from "./findings.ts";
+
+const CLOCK_MS_MAX = 2_000;
+
+export function siteFindings(name: string, { isFull, clockAheadMs, refusedBytes }: Partial<PeerFacts>): Finding[] {
+  const findings: Finding[] = [];
+  if (isFull === true) {
+    const text = "It refuses new values, also from other nodes. Free space on that machine, or delete keys.";
+    findings.push({ what: `The disk of ${name} is full`, isBad: true, text });
+  }
+  if (refusedBytes !== undefined) {
+    const text =
+      `It answered 413 to a request of ${size(refusedBytes)}, so large values stay there. ` +
+      "Raise its limit on request bodies to 16 MiB, in nginx with client_max_body_size.";
+    findings.push({ what: `A proxy refuses large requests from ${name}`, isBad: true, text });
+  }
+  return [...findings, ...clockFindings(name, clockAheadMs)];
+}
+
+export function clockFindings(name: string, aheadMs = 0): Finding[] {
+  if (Math.abs(aheadMs) < CLOCK_MS_MAX) return [];
+  const text = "After a reboot, its TTLs follow that clock until a peer confirms the time. Enable NTP there, and check its clock battery.";
+  return [{ what: `The clock of ${name} is ${duration(Math.abs(aheadMs))} off`, isBad: false, text }];
+}
+
+/** A hub cannot tell a cut link from a machine that is off. */
+export function absenceOf(spoke: ClusterNode, nowMs: number): Finding {
+  const { sinceMs = nowMs, why = "" } = spoke;
+  const advice = "Its link or its machine is down. If it runs, it works alone and will catch up automatically.";
+  const text = isRefused(why) ? sentence(why) : advice;
+  return { what: `${nameOf(spoke)} was last in contact at ${clockTime(sinceMs, nowMs)}`, isBad: true, text };
+}
+
+export function isRefused(why: string): boolean {
+  return why.startsWith("it calls, but is refused");
+}
+
+/** The members that a spoke reaches only through a hub, while no hub is up. */
+export function behindLostHub({ nodes }: Cluster): ClusterNode[] {
+  const hasPeer = nodes.some(({ asked, state, isSpoke }) => asked !== true && isSpoke !== true && (state === "up" || state === "slow"));
+  return hasPeer ? [] : nodes.filter(({ state, isRemote }) => state === "down" && isRemote === true);
+}
+
+export function lostHubFindings(lost: readonly ClusterNode[]): Finding[] {
+  if (lost.length === 0) return [];
+  const text = "This node reaches them only through a hub, and no hub answers. They may be working normally.";
+  return [{ what: `Nothing is known about ${listed(lost.map(nameOf))}`, isBad: false, text }];
+}
