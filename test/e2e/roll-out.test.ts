@@ -163,7 +163,7 @@ test.serial("a shop with the manual's memory limits copies a store that is large
   await start(hub);
   const spoke = await start(await shop("shop1", { program: [...limits, ...MAIN] }));
   await waitFor("the copy", async () => (await get(spoke, "/status")).json.keys === 150_001, { nodes: [spoke], withinMs: 400_000 });
-  t.log(/VmHWM.*/.exec(await readFile(`/proc/${spoke.pid}/status`, "utf8").catch(() => ""))?.[0]);
+  t.log(/RssAnon.*/.exec(await readFile(`/proc/${spoke.pid}/status`, "utf8").catch(() => ""))?.[0]);
   t.is((await put(spoke, "large", randomBytes(MIB))).status, 200);
   await arrival(hub, "large");
 });
@@ -175,7 +175,7 @@ test.serial("a node joins with a cluster key through round robin to two hubs", a
   const hubs = [first, second].map((port, at) => new NodeProcess(t, port, { name: `hub${at + 1}`, address: peers[at]!, peers, flags }));
   for (const hub of hubs) await hub.start();
   const upstream = `upstream hubs { server 127.0.0.1:${first}; server 127.0.0.1:${second}; }`;
-  await startNginx(t, `${upstream} server { listen 127.0.0.1:${balancer}; location / { proxy_pass http://hubs; } }`, balancer);
+  await startNginx(t, `${upstream} server { listen 127.0.0.1:${balancer}; location / { proxy_pass http://hubs; proxy_set_header Host $http_host; } }`, balancer);
   await put(hubs[0]!, "a", "1");
   const joins = [...flags, `--join=http://127.0.0.1:${balancer}`];
   const spoke = await new NodeProcess(t, own, { name: "shop", address: "http://localhost:1", flags: joins }).start();
