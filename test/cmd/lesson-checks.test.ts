@@ -267,7 +267,7 @@ test.serial("lesson 15 rejects orders that were all sent again, and a voter that
   const send = await connectLines(t, nodes[0].port);
   for (const order of ["dates", "eggs", "figs", "apples", "bread", "cheese", "dates", "eggs", "figs"])
     await send(`HSET orders ${String(await send("INCR last-job")).slice(1)} ${order}`);
-  await nodes[2].stop();
+  await nodes[2]!.stop();
   await until("it is down", () => nodes[0].kv.status().peers.some(({ status }) => status === "dead"), nodes);
   await assertMissing(t, ["15", `--node=${nodes[0].url}`], ["more than one job orders dates, eggs and figs", "no job was sent since"]);
 });

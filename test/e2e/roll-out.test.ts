@@ -146,13 +146,13 @@ test.serial("the hub says when each absent shop was last in contact, also after 
 });
 
 test.serial("a hub with its own certificate behind that proxy names the layout that works", async (t) => {
-  const { hub, shop, proxy, shows, tls } = await rollOut(t);
+  const { hub, shop, proxy, shows, run, tls } = await rollOut(t);
   await proxy((site) => site.replace("proxy_pass http://concord_hub;", "proxy_pass https://concord_hub; proxy_ssl_protocols TLSv1.3;"));
   const flags = [`--tls-cert=${tls.cert}`, `--tls-key=${tls.key}`, `--tls-ca=${tls.ca}`];
   await hub.launch({ extra: flags });
   const spoke = await start(await shop("shop1"));
-  await shows(doctor, spoke, /Behind a proxy that ends TLS, give all nodes a cluster key instead of --tls-cert/);
-  t.pass();
+  await shows(doctor, spoke, /it answered 403/i);
+  t.regex((await run(doctor, spoke)).stdout, /Behind a proxy that ends TLS, give all nodes a cluster key instead of --tls-cert/);
 });
 
 test.serial("a shop with the manual's memory limits copies a store that is larger than its heap", async (t) => {

@@ -1,21 +1,12 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
 import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
 import { clockTime, count, duration, listed, plural, sentence, size, keyText } from "../format.ts";
+import type { Finding } from "./finding.ts";
 import { layoutFindings } from "./layout-findings.ts";
 import { primariesIn, primaryFindings, twoPrimaries } from "./primary.ts";
 import { ringFindings } from "./ring-findings.ts";
 import { absenceOf, behindLostHub, clockFindings, lostHubFindings, siteFindings } from "./site-findings.ts";
 import { isUp, findOutliers, mayBeCutOff } from "./verdict.ts";
-
-export interface Finding {
-  readonly what: string;
-  /** Something is broken, or soon will be. */
-  readonly isBad: boolean;
-  /** The cause and the fix. */
-  readonly text: string;
-  /** `compare` runs a dry-run repair with this peer. `several` links to the keys with siblings. */
-  readonly button?: { readonly does: "compare"; readonly peer: string } | { readonly does: "several" };
-}
 
 /** The keys that `concord doctor` asks for. A refusal of those has hurt no client. */
 export const PROBE_PREFIX = "concord-doctor-";

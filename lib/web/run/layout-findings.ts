@@ -1,12 +1,7 @@
 /** Finds what is wrong with the placement of a ring's copies. `concord ring` shows the same findings as doctor and the page. */
 import { listed, plural, rangesText } from "../format.ts";
 import type { Cluster, MoveReport, ZoneReport, ZonesReport } from "../status.ts";
-
-interface Finding {
-  readonly what: string;
-  readonly isBad: boolean;
-  readonly text: string;
-}
+import type { Finding } from "./finding.ts";
 
 type Layout = ZonesReport & { readonly copies: number };
 

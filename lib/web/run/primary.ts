@@ -1,7 +1,8 @@
 /** The primary in words, and what can be wrong with it. The page, `concord status`, `concord primary` and doctor share these texts. */
 import { clockTime, duration, listed, keyText } from "../format.ts";
 import { nameOf, type Cluster, type ClusterNode, type PrimaryReport, type SplitReport } from "../status.ts";
-import { voterFindings, votersInEffect, type Finding } from "./voters.ts";
+import type { Finding } from "./finding.ts";
+import { voterFindings, votersInEffect } from "./voters.ts";
 
 const SPLITS_SHOWN = 5;
 const QUEUES_SHOWN = 3;

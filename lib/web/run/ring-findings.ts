@@ -1,8 +1,9 @@
 /** Finds the partitions of a ring that are short of copies, as the queried node sees them. */
 import { plural, rangesText } from "../format.ts";
 import type { PartitionsReport } from "../status.ts";
+import type { Finding } from "./finding.ts";
 
-export function ringFindings(partitions: PartitionsReport | undefined): { what: string; isBad: boolean; text: string }[] {
+export function ringFindings(partitions: PartitionsReport | undefined): Finding[] {
   if (partitions === undefined || partitions.nodes === 0) return [];
   const { total, copies, nodes, unavailable } = partitions;
   const short = partitions.short.filter((partition) => !unavailable.includes(partition));

@@ -2,7 +2,7 @@
 import type { PeerFacts } from "../../core/interface/status.ts";
 import { clockTime, duration, listed, sentence, size } from "../format.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
-import type { Finding } from "./findings.ts";
+import type { Finding } from "./finding.ts";
 
 const CLOCK_MS_MAX = 2_000;
 

@@ -2,14 +2,9 @@
 import { strangerText, type VoterStatus } from "../../core/interface/voters.ts";
 import { listed, sentence } from "../format.ts";
 import { nameOf, type Cluster, type PrimaryReport, type VotersReport } from "../status.ts";
+import type { Finding } from "./finding.ts";
 
 export { strangerText };
-
-export interface Finding {
-  readonly what: string;
-  readonly isBad: boolean;
-  readonly text: string;
-}
 
 const STATES = { counts: "counts", joining: "is catching up", down: "is out of reach" };
 
