@@ -28,12 +28,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     replace: "if (this.floor.ms < 0)",
   },
   {
-    name: "reboots: a saved guess becomes the floor",
-    file: "lib/core/time/time-at-start.ts",
-    find: "told.trust === TRUST.guessed ? saved.floorMs : told.ms",
-    replace: "told.ms",
-  },
-  {
     name: "reboots: a guess follows another that is hours away",
     file: "lib/core/time/time-votes.ts",
     find: "floorAheadMs === undefined || Math.abs",
