@@ -2,9 +2,9 @@
  * A full node's repair runs to its end, because deletions travel among the values. It discards the values, and the next repair would
  * fetch them again. A spoke pays for those bytes, so it waits in proportion to them.
  */
-import type { Now, StorageReader } from "../../core/ports.ts";
-import { hasDiskSpace } from "../../core/rows/disk-space.ts";
-import { MERGED_BYTES_MAX } from "../../core/store/capacity.ts";
+import type { Now, StorageReader } from "../ports.ts";
+import { hasDiskSpace } from "../rows/disk-space.ts";
+import { MERGED_BYTES_MAX } from "./capacity.ts";
 
 /** A minute for each 100 kB, which is 144 MB a day. */
 const PAUSE_MS_PER_BYTE = 60_000 / 100_000;
