@@ -93,9 +93,10 @@ export function createAccess(options: AccessOptions): Access {
     } else {
       c.res = await deny(c, denial);
     }
-    // A poll may have waited for minutes, and its response holds data.
-    if (!verdict.isKeyValid()) c.res = await deny(c, unknownSender(authorization));
-    else await signResponse(c, verdict.seal);
+    if (verdict.isKeyValid()) return signResponse(c, verdict.seal);
+    // A poll may have waited for minutes, and its response holds data. Hono would keep that response's headers.
+    c.res = undefined;
+    c.res = await deny(c, unknownSender(authorization));
   };
 
   return {

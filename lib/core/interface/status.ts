@@ -32,7 +32,7 @@ export interface PeerFacts {
   /** Why it is down. */
   readonly why?: string;
   readonly isFull?: true;
-  /** How far its machine's clock is ahead of this node's cluster time. */
+  /** How far its machine's clock is ahead of this node's cluster time, if it is clearly off. */
   readonly clockAheadMs?: number;
   /** A proxy has refused its request of this size to this node. */
   readonly refusedBytes?: number;

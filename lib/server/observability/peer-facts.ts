@@ -3,16 +3,19 @@ import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import type { PeerFacts } from "../../core/interface/status.ts";
 import type { Refusal } from "./denials.ts";
 
+/** A smaller offset may be the delay of a congested link. */
+const CLOCK_ERROR_MS = 30_000;
+
 export type FactsOf = (member: ClusterMember) => PeerFacts;
 
 export function createPeerFacts({ members, time }: Replica, refusalOf: (id: string) => Refusal | undefined): FactsOf {
   const factsIfUp: FactsOf = (member) => {
     const { unfit, refusedBytes } = member;
-    const clockAheadMs = time.clockAheadMs(member);
+    const clockAheadMs = time.clockAheadMs(member) ?? 0;
     return {
       sinceMs: Math.round(member.sinceMs),
       ...(unfit === "full" && { isFull: true }),
-      ...(clockAheadMs !== undefined && { clockAheadMs: Math.round(clockAheadMs) }),
+      ...(Math.abs(clockAheadMs) > CLOCK_ERROR_MS && { clockAheadMs: Math.round(clockAheadMs) }),
       ...(refusedBytes !== undefined && { refusedBytes }),
     };
   };
