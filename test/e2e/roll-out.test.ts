@@ -175,7 +175,11 @@ test.serial("a node joins with a cluster key through round robin to two hubs", a
   const hubs = [first, second].map((port, at) => new NodeProcess(t, port, { name: `hub${at + 1}`, address: peers[at]!, peers, flags }));
   for (const hub of hubs) await hub.start();
   const upstream = `upstream hubs { server 127.0.0.1:${first}; server 127.0.0.1:${second}; }`;
-  await startNginx(t, `${upstream} server { listen 127.0.0.1:${balancer}; location / { proxy_pass http://hubs; proxy_set_header Host $http_host; } }`, balancer);
+  await startNginx(
+    t,
+    `${upstream} server { listen 127.0.0.1:${balancer}; location / { proxy_pass http://hubs; proxy_set_header Host $http_host; } }`,
+    balancer,
+  );
   await put(hubs[0]!, "a", "1");
   const joins = [...flags, `--join=http://127.0.0.1:${balancer}`];
   const spoke = await new NodeProcess(t, own, { name: "shop", address: "http://localhost:1", flags: joins }).start();

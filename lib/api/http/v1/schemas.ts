@@ -137,6 +137,8 @@ export const valueMembers = {
 /** What the responding node knows about a peer that is up. */
 export const peerFacts = {
   isFull: v.optional(v.pipe(v.literal(true), v.description("Its disk has no room for new values."))),
-  clockAheadMs: v.optional(v.pipe(v.number(), v.description("How far its machine's clock is ahead of the cluster time, if it is over 30 s off."))),
+  clockAheadMs: v.optional(
+    v.pipe(v.number(), v.description("How far its machine's clock is ahead of the cluster time, if it is over 30 s off.")),
+  ),
   refusedBytes: v.optional(v.pipe(v.number(), v.description("A proxy has refused its request of this size to the responding node."))),
 };
