@@ -7,10 +7,10 @@ import { LESSONS } from "../../cmd/commands/lesson/course.ts";
 import { lesson } from "../../cmd/commands/lesson/lesson.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { PRIMARY, startVoters, startWithPrimary } from "../server/primary/support.ts";
-import { startEtcd } from "../support/etcd.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { startRing } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { assertMissing } from "./course/missing.ts";
 import { runCommand } from "./terminal.ts";
 
 /** A node's number, a key, and a value with an optional ttl in seconds. Without a value, the key is deleted. */
@@ -118,14 +118,6 @@ async function startPair(t: ExecutionContext): Promise<TestNode[]> {
   const nodes = await startCluster(t, 2, (at) => ({ name: `node${at + 1}`, timeoutMs: 60_000 }));
   await until("they are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
   return nodes;
-}
-
-async function assertMissing(t: ExecutionContext, argv: readonly string[], expected: readonly string[]): Promise<void> {
-  const { exitCode, stdout } = await runCommand(lesson, [...argv, "--check"]);
-  const missing = stdout.split("\n").filter((line) => line.startsWith("  Missing: "));
-  t.is(exitCode, 1, stdout);
-  t.is(missing.length, expected.length, stdout);
-  for (const [at, text] of expected.entries()) t.true(missing[at]!.includes(text), stdout);
 }
 
 test("every lesson with nodes has a wrong solution here", (t) => {
@@ -240,20 +232,6 @@ test.serial("lesson 14 rejects a job that is stuck, lost or done twice, and a pr
     for (const line of lines) await send(line);
     await assertMissing(t, ["14", `--node=${primary.url}`], [missing, "node1 was not away"]);
   }
-});
-
-test.serial("lesson 12 rejects a lock that was not renewed or only written, and a name that was taken while all nodes ran", async (t) => {
-  const etcd = await startEtcd();
-  t.teardown(() => etcd.stop());
-  const merge = ["lock:", "name:"].map((prefix) => ({ prefix, policy: "agreed" as const }));
-  const nodes = await startCluster(t, 2, { agree: { endpoints: [etcd.url] }, merge, timeoutMs: 60_000 });
-  const put = async (path: string, body = "") => (await fetch(`${nodes[0]!.url}/v1/${path}`, { method: "PUT", body })).ok;
-  await until("agreed keys are served", async () => (await nodes[0]!.command("GET lock:a")) === "(nil)", nodes);
-  t.true((await put("kv/name:sun", "ada")) && (await put("locks/lock:report?holder=ada&ttl=600")));
-  const argv = ["12", `--node=${nodes[0]!.url}`];
-  await assertMissing(t, argv, ["ada has not renewed lock:report", "no node was down when name:sun was written"]);
-  t.true(await put("kv/lock:report", "ada"));
-  await assertMissing(t, argv, ["holds a value that is no lock", "no node was down"]);
 });
 
 test.serial("lesson 13 rejects a third node in place of a third copy, and a stop in place of a leave", async (t) => {
