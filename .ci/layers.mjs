@@ -85,7 +85,7 @@ const layers = {
     },
   },
   // Runs only in browsers, and uses only the node's HTTP API.
-  web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts", "lib/core/interface/voters.ts"] },
+  web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts", "lib/core/interface/voters.ts", "lib/core/interface/status.ts"] },
   server: {
     from: [
       ...[...PURE, "cluster/maintenance", "cluster/config", "storage", "runtime", "client/sdk", "agree"],
@@ -125,7 +125,7 @@ const layers = {
       ...["lib/storage/folder.ts", "lib/agree/member/folder.ts", "lib/agree/member/program.ts"],
       // The page and `concord doctor` share their findings.
       ...["lib/web/run/findings.ts", "lib/web/run/primary.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
-      ...["lib/web/run/layout-findings.ts", "lib/web/run/voters.ts"],
+      ...["lib/web/run/finding.ts", "lib/web/run/site-findings.ts", "lib/web/run/layout-findings.ts", "lib/web/run/voters.ts"],
     ],
     node: true,
   },
