@@ -15,7 +15,7 @@ export async function shrink(plan: Plan, fails: (plan: Plan) => Promise<boolean>
   let smallest = plan;
   let runs = 0;
   const accept = async (candidate: Plan): Promise<boolean> => {
-    if (runs >= runsMax || hasStrandedNode(candidate)) return false;
+    if (runs >= runsMax || hasStrandedNode(candidate) || lacksShop(candidate)) return false;
     runs++;
     if (!(await fails(candidate))) return false;
     smallest = candidate;
@@ -93,6 +93,11 @@ function withoutNode(plan: Plan, name: string): Plan {
 /** A node that has nobody left to join never converges, which would replace the failure being shrunk. */
 function hasStrandedNode({ nodes }: Plan): boolean {
   return nodes.some(({ joins, peers }) => joins === true && peers.length === 0);
+}
+
+function lacksShop({ nodes, shops }: Plan): boolean {
+  const { carts } = shops ?? {};
+  return carts !== undefined && ![carts.creator, carts.extender].every((shop) => nodes.some(({ name }) => name === shop));
 }
 
 /** Ends the plan just after its last event. */

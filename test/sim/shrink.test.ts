@@ -60,3 +60,13 @@ test("a node stays while another joins only through it, under any spelling of it
   const needsJoiner = async (plan: Plan) => plan.nodes.some(({ name }) => name === "n2");
   t.deepEqual((await shrink({ ...planted(), nodes }, needsJoiner, { runsMax: 100 })).nodes, nodes);
 });
+
+test("the shops that create and extend the carts stay", async (t) => {
+  const plan = generatePlan(1_798_910_827_859);
+  const { creator, extender } = plan.shops!.carts!;
+  const { nodes } = await shrink(plan, async () => true, { runsMax: 100 });
+  t.deepEqual(
+    nodes.map(({ name }) => name),
+    ["n1", creator, extender],
+  );
+});
