@@ -7,12 +7,12 @@ import type { World } from "../world/world.ts";
 
 const EXPECTED: ReadonlySet<string> = new Set(["too-few-copies", "storage-failed", "disk-full", "stopping", "elsewhere"]);
 
-export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, here: Machine, key: string, copies: number): void {
+export function readTwo(world: World, machines: readonly Machine[], here: Machine, key: string, copies: number): void {
   const { running } = here;
   if (running === undefined) return;
   const startedMs = world.events.nowMs;
   const records = world.ledger.records.filter((record) => record.key === keyToBytes(key) && record.sibling !== undefined);
-  const others = [...machines.values()].filter((machine) => machine !== here && machine.mayAnswer(key));
+  const others = machines.filter((machine) => machine !== here && machine.mayAnswer(key));
   const held = others.map(({ disk }) => records.filter(({ dot }) => disk.isLive(dot)));
   const lacked = held.some((list) => list.some(({ dot }) => !here.disk.isLive(dot)));
   // A node rejects a read from more nodes than it knows. With one history, the primary answers alone.

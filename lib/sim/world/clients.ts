@@ -20,6 +20,8 @@ import type { World } from "./world.ts";
 export class Clients {
   readonly #world: World;
   readonly #machines: ReadonlyMap<string, Machine>;
+  /** Also those that have left for good. */
+  readonly #everyMachine: readonly Machine[];
   /** The last token that any client got for a key, by reading or by writing it. */
   readonly #tokens = new Map<string, Reading>();
   readonly #lastValues = new Map<string, string>();
@@ -29,6 +31,7 @@ export class Clients {
   constructor(world: World, machines: ReadonlyMap<string, Machine>) {
     this.#world = world;
     this.#machines = machines;
+    this.#everyMachine = [...machines.values()];
   }
 
   perform(operation: PlannedOperation): void {
@@ -59,7 +62,11 @@ export class Clients {
     if (running === undefined || running.node.stopped !== undefined || operation.parts.length === 0) return;
     this.#world.log(() => `client ${formatOperation(operation).replace(/^\S+ /, "")}`);
     const [first] = operation.parts;
-    if (first?.kind === "read") return readTwo(this.#world, this.#machines, machine, first.key, operation.copies);
+    if (first?.kind === "read") {
+      // A node that has left answers reads until its process ends.
+      const machines = this.#everyMachine.filter(({ name, isRunning }) => isRunning || this.#machines.has(name));
+      return readTwo(this.#world, machines, machine, first.key, operation.copies);
+    }
     const operations: KvOperation[] = [];
     const submitted: Submitted[] = [];
     operation.parts.forEach((part, i) => {
