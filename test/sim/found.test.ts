@@ -164,3 +164,17 @@ longTest("a voter that has just woken from a stall can be handed the role", asyn
 test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
   t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
 });
+
+for (const seed of [1_798_910_826_199, 1_798_910_827_439, 1_798_910_827_859, 1_798_910_828_479])
+  longTest(`three shops from one image of 0.10.0 are three members, each with its own route (seed ${seed})`, async (t) => {
+    const { failure, transcript } = await simulate(generatePlan(seed), { transcript: true });
+    t.is(failure, undefined);
+    t.is(transcript.filter((line) => line.includes("id-renewed")).length, 2);
+  });
+
+test.serial("a node that has left for good still counts for a read that it answers", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(1_798_910_827_528), { transcript: true });
+  t.is(failure, undefined);
+  const afterLeaving = transcript.slice(transcript.findLastIndex((line) => line.includes("n2 reports leave-ended left")));
+  t.true(...someOf(afterLeaving, (line) => line.includes("n2 → n1 read-answer")));
+});

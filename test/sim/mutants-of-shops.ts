@@ -11,8 +11,20 @@ export const SHOP_MUTANTS: readonly Mutant[] = [
   {
     name: "shops: twins that cannot meet keep one id",
     file: "lib/cluster/membership/member-list.ts",
-    find: ">= TWIN_AFTER ? row : undefined",
-    replace: ">= Infinity ? row : undefined",
+    find: "if (row === undefined || this.#hasLeft) return undefined;",
+    replace: "if (row === undefined || this.#hasJoined) return undefined;",
+  },
+  {
+    name: "shops: twins with different names wait until they have overridden each other",
+    file: "lib/cluster/membership/member-list.ts",
+    find: "return isRenamed || (",
+    replace: "return (",
+  },
+  {
+    name: "shops: a twin shares the route of the one that has taken a new id",
+    file: "lib/cluster/node/reverse-poll.ts",
+    find: "isTaken ? instance : id",
+    replace: "id",
   },
   {
     name: "shops: a restored hub knows no members",

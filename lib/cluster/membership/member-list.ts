@@ -141,10 +141,13 @@ export class MemberList {
     this.#changed();
   }
 
-  /** The row of another running node with this node's id: that process keeps overriding this node's row in return. */
+  /** The newer row of another node with this node's id: it has another `--id`, or keeps overriding this node's row in return. */
   twinIn(list: readonly GossipMember[]): GossipMember | undefined {
-    const row = list.find(({ id, belongs, version }) => id === this.#own().id && belongs === "here" && version > this.#version);
-    return row !== undefined && !this.#hasLeft && (this.#overridden.get(row.instance) ?? 0) >= TWIN_AFTER ? row : undefined;
+    const own = this.#own();
+    const row = list.find(({ id, belongs, version }) => id === own.id && belongs === "here" && version > this.#version);
+    if (row === undefined || this.#hasLeft) return undefined;
+    const isRenamed = this.#hasJoined && row.name !== own.name && isGiven(own.name, own.address) && isGiven(row.name, row.addresses[0]);
+    return isRenamed || (this.#overridden.get(row.instance) ?? 0) >= TWIN_AFTER ? row : undefined;
   }
 
   /** Call after this node's id has changed. */
@@ -200,6 +203,11 @@ export class MemberList {
     for (const { belongs } of this.#rows.values()) if (belongs === "here") count++;
     return count;
   }
+}
+
+/** A node without `--id` is named after its address, so its name changes when it moves. */
+function isGiven(name: string, address = ""): boolean {
+  return !address.endsWith(`//${name}`);
 }
 
 function mergeAddresses(first: readonly string[], more: readonly string[]): readonly string[] {

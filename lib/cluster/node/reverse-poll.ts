@@ -207,15 +207,18 @@ export class ReversePolling implements Transport {
    * http://localhost:8001. In that case a suffix makes the name unique.
    */
   #nameOf({ address, name, instance, extras }: Ping): string {
-    // A node on a copied folder keeps the suffix of the id that it has given up.
-    const routes = this.#deps.membership.findNode({ id: extras?.id ?? "", instance })?.routes;
+    const { membership } = this.#deps;
+    const id = extras?.id ?? instance;
+    // A node on a copied folder keeps the suffix of the id that it has given up, so the twin that still has the id needs another.
+    const isTaken = ![id, ""].includes(membership.find(polledRoute(address, id))?.id ?? "");
+    const routes = membership.findNode({ id, instance })?.routes;
     const own =
-      routes?.find((route) => isPolledRoute(route) && addressOf(route) === address) ?? polledRoute(address, extras?.id ?? instance);
+      routes?.find((route) => isPolledRoute(route) && addressOf(route) === address) ?? polledRoute(address, isTaken ? instance : id);
     // A suffixed name lasts only while a member has it as a route. Otherwise the node would never send anything to this poller.
-    if (address === this.#deps.address || this.#deps.membership.find(own) !== undefined) return own;
+    if (address === this.#deps.address || membership.find(own) !== undefined) return own;
     const isSame = (other: { readonly id: string; readonly instance: string }): boolean =>
       other.instance === instance || (other.id !== "" && other.id === extras?.id);
-    const member = this.#deps.membership.find(address);
+    const member = membership.find(address);
     // The member decides before the poller, which twins have shared. While it is away, only a node with its name may take its place.
     if (member !== undefined && isSame(member)) return address;
     if (member !== undefined && (member.isUp || ![name, ""].includes(member.name))) return own;

@@ -73,7 +73,8 @@ function withCarts(star: Plan, prng: Prng, noise: readonly PlannedFault[]): Plan
   };
   const faults: PlannedFault[] = [
     ...clones.map((clone) => restart(clone, AT.cloned, origin === "clone" ? "twin" : "older-twin", creator)),
-    offline(extender, AT.apart, AT.handedOn),
+    // A hub that notices this before the leap has a contact older than the carts. Older clones need that time to separate.
+    offline(extender, origin === "older-clone" ? AT.apart : AT.apart - 18, AT.handedOn),
     { kind: "leap", atMs: 1_000 * (AT.apart + 5), byMs: 10 * MINUTE_MS },
     offline(creator, AT.handedOn, AT.creatorBack),
     // A third shop that stays online would learn the extender's contacts from the hub.

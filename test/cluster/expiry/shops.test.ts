@@ -10,12 +10,12 @@ const CARTS = sessions(4);
 const LONG_MS = 100 * DAY_MS;
 const SHOPS = ["s1", "s2", "s3"];
 
-/** The hubs h1 and h2, and shops that share an address. Only the first `running` shops are started. */
-async function started(hubCount: number, running = SHOPS.length) {
+/** The hubs h1 and h2, and shops that share an address. Only the first `running` shops are started. `id`: the `--id` of them all. */
+async function started(hubCount: number, running = SHOPS.length, id?: string) {
   const hubs = ["h1", "h2"].slice(0, hubCount);
   const { nodes, nat } = starOf([...hubs, ...SHOPS], hubCount);
   const links = [...nat.links, ...nodes.map(({ name }) => [name, SHARED_ADDRESS] as const)];
-  const shared = nodes.map((node) => (node.joins === true ? { ...node, address: SHARED_ADDRESS } : node));
+  const shared = nodes.map((node) => (node.joins === true ? { ...node, address: SHARED_ADDRESS, ...(id && { replaces: id }) } : node));
   const cluster = new SessionCluster(shared, { faults: [{ ...nat, links }] });
   cluster.world.clusterName = "shops";
   await cluster.start(...hubs, ...SHOPS.slice(0, running));
@@ -62,6 +62,16 @@ for (const count of [1, 2]) {
       t.deepEqual(cluster.missing(CARTS), [], "the pushes reach every shop");
       t.deepEqual(await missingAfter(cluster), []);
     });
+
+  testIt("shops that start from one image with one --id become three members, and the hub reaches each", async (t) => {
+    const { cluster, hubs } = await started(count, 1, "shop");
+    for (const shop of ["s2", "s3"]) cluster.machine(shop).alter("twin", cluster.machine("s1"));
+    await cluster.start("s2", "s3");
+    await cluster.pass(3 * MINUTE_MS);
+    t.deepEqual(membersAt(cluster, "h1"), [...hubs.slice(1), "shop", "shop", "shop"]);
+    const peers = cluster.machine("h1").running!.node.replica.membership.members();
+    t.is(new Set(peers.flatMap(({ isUp, name, id }) => (isUp && name === "shop" ? id : []))).size, SHOPS.length);
+  });
 
   testIt("a new shop does not replace an absent one with its address", async (t) => {
     const { cluster } = await started(count, 0);

@@ -66,9 +66,9 @@ test("each kind of route is recognised, and gives its address back", (t) => {
 });
 
 /** A process with the shared id, which checks each list for a twin before it merges it, as a node does. */
-function processOf(number: number, wallMs: number) {
-  const own = { id: ID, name: "shop", instance: `run${number}`.padEnd(8), address: "lan" };
-  const list = new MemberList(() => own, true, [], wallMs);
+function processOf(number: number, wallMs: number, { name = "shop", address = "http://lan", joins = true } = {}) {
+  const own = { id: ID, name, instance: `run${number}`.padEnd(8), address };
+  const list = new MemberList(() => own, joins, [], wallMs);
   const receive = (rows: readonly GossipMember[]): void => {
     if (list.twinIn(rows) !== undefined) {
       own.id = `new${number}`.padEnd(8);
@@ -105,8 +105,9 @@ test("the rows of earlier runs make no twin, however late and often they come, a
 });
 
 test("twins that call one hub in any order end with different ids, and one keeps the old", (t) => {
-  const law = fc.property(fc.array(anyStartMs, { minLength: 2, maxLength: 5 }), fc.array(fc.nat(4), { maxLength: 12 }), (starts, order) => {
-    const twins = starts.map((startMs, number) => processOf(number, startMs));
+  const anyTwins = fc.array(fc.tuple(anyStartMs, fc.constantFrom("shop", "shop", "image", "lan")), { minLength: 2, maxLength: 5 });
+  const law = fc.property(anyTwins, fc.array(fc.nat(4), { maxLength: 12 }), (starts, order) => {
+    const twins = starts.map(([startMs, name], number) => processOf(number, startMs, { name }));
     const hub = hubList();
     const rounds = Array.from({ length: 6 * twins.length ** 2 }, (_, at) => Math.floor(at / 2));
     for (const at of [...order, ...rounds]) {
@@ -118,6 +119,39 @@ test("twins that call one hub in any order end with different ids, and one keeps
     assert.deepEqual([new Set(ids).size, ids.includes(ID)], [twins.length, true]);
   });
   holds(t, law, { numRuns: 1_000 });
+});
+
+test("twins with different names separate in two rounds of pings, unless they start in the same millisecond", (t) => {
+  const law = fc.property(
+    fc.uniqueArray(anyStartMs, { minLength: 2, maxLength: 8 }),
+    fc.array(fc.nat(7), { maxLength: 12 }),
+    (starts, order) => {
+      const twins = starts.map((startMs, number) => processOf(number, startMs, { name: `shop${number}` }));
+      const hub = hubList();
+      for (const at of [...order, ...Array(2 * twins.length).keys()]) {
+        const { list, receive } = twins[at % twins.length]!;
+        hub.merge(list.list(), 1);
+        receive(hub.list());
+      }
+      const ids = twins.map(({ own }) => own.id);
+      assert.deepEqual([new Set(ids).size, ids.includes(ID)], [twins.length, true]);
+    },
+  );
+  holds(t, law, { numRuns: 1_000 });
+});
+
+test("a newer row with another name makes a twin only of a node that joins, and only if both names were given", (t) => {
+  const idAfter = (earlier: Parameters<typeof processOf>[2], later: typeof earlier): string => {
+    const { own, receive } = processOf(1, 1_000, later);
+    receive(processOf(0, 2_000, earlier).list.list());
+    return own.id;
+  };
+  const unnamedAt = (host: string) => ({ name: host, address: `http://${host}` });
+  t.not(idAfter({ name: "image" }, {}), ID);
+  t.is(idAfter({ name: "image" }, { joins: false }), ID);
+  t.is(idAfter(unnamedAt("lan:8001"), {}), ID);
+  t.is(idAfter({}, unnamedAt("lan:8001")), ID);
+  t.is(idAfter(unnamedAt("10.0.0.1:8001"), unnamedAt("10.0.0.2:8001")), ID);
 });
 
 test("a folder is taken for a copy only if it joins, and both of its names were given and differ", (t) => {
