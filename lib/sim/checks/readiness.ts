@@ -82,12 +82,14 @@ function isFilled({ disks, plan: { ring } }: World, name: string, { key }: Write
 }
 
 /** Whether the value belongs to the node's share, and the node sees a copy that it must wait for. */
-function isOwed({ disks, lastLossMs }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
+function isOwed({ disks, lastLossMs, moves }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
   const ring = ringOf(replica);
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
   // A new disk at the source's address has none of the data that the node had waited for.
   const mayBeSource = ({ address }: ClusterMember) => wasFilling && (lastLossMs === -Infinity || !disks.get(machineAt(address))?.mark);
   if (ring === undefined) return sources.some((peer) => hasMore(peer, mayBeSource(peer) ? 0 : replica.store.count));
+  // The operator has told the holders to serve what they have.
+  if (moves.declaredLost.has(ring.stores.partitionOf(key))) return false;
   // A wiped first node may found a second ring (founding.ts), whose members cannot know the values of the first.
   const isOffered = sources.some(({ address }) => disks.get(machineAt(address))?.knows(dot));
   return isOffered && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
