@@ -178,3 +178,13 @@ test.serial("a node that has left for good still counts for a read that it answe
   const afterLeaving = transcript.slice(transcript.findLastIndex((line) => line.includes("n2 reports leave-ended left")));
   t.true(...someOf(afterLeaving, (line) => line.includes("n2 → n1 read-answer")));
 });
+
+test.serial("a partition that was declared lost is served before its holders have merged their parts", async (t) => {
+  const { failure, coverage } = await simulate(generatePlan(1_798_914_440_473, { ring: true }));
+  t.is(failure, undefined);
+  t.true(...compared(coverage.of("declared-lost"), ">", 0));
+});
+
+longTest("a ring is founded although two members could not meet for weeks", async (t) => {
+  t.is((await simulate(generatePlan(1_798_914_440_554, { ring: true }))).failure, undefined);
+});

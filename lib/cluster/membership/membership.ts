@@ -59,7 +59,7 @@ export interface Membership {
    * Call about once a second. Returns messages for the peers, if the implementation needs any. `hasJoined`: the member was started with
    * `--join`, so it is not forgotten after a long outage.
    */
-  onTick(now: Now, hasJoined?: (id: string) => boolean): Output[];
+  onTick(now: Now, hasJoined?: (id: string, address: string) => boolean): Output[];
 }
 
 /** `wallMs` is the current time. */
@@ -223,8 +223,8 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
     onTick({ monotonicMs }, hasJoined) {
       for (const member of members) {
         const silentMs = monotonicMs - member.lastSeenMs;
-        if (silentMs > FORGET_AFTER_MS && !member.listed && !member.isSource && !member.isUp && hasJoined?.(member.id) !== true)
-          remove(member);
+        const isDormant = silentMs > FORGET_AFTER_MS && !member.listed && !member.isSource && !member.isUp;
+        if (isDormant && hasJoined?.(member.id, member.address) !== true) remove(member);
       }
       return [];
     },

@@ -25,7 +25,7 @@ const DIFFERENCES_BEFORE_REPAIR = 2;
 /** What gossip reports about the members. In a large cluster this node pings only some of them (neighbours.ts). */
 export interface GossipView {
   isPinged(id: string): boolean;
-  hasJoined(id: string): boolean;
+  hasJoined(id: string, address: string): boolean;
   /** Undefined until some node has reported on the member. */
   isUp(id: string, now: Now): boolean | undefined;
   /** True if other nodes have seen the member more recently than this node. */
@@ -92,7 +92,7 @@ export class Pinger {
     for (const to of [...this.#membership.takeOwnAddresses(now), ...(this.#gossip?.takeDials?.(now) ?? [])])
       outputs.push({ type: "send", to, message: this.#pings.message("ping", this.#nextExchange(), summary()) });
     outputs.push(...this.discovery.learn(summary, now));
-    const removed = this.#membership.onTick(now, (id) => this.#gossip?.hasJoined(id) === true);
+    const removed = this.#membership.onTick(now, (id, address) => this.#gossip?.hasJoined(id, address) === true);
     // Removing the last peer that was down also means that all peers are up.
     return [...outputs, ...removed, ...this.#statuses.reportIfAllUp()];
   }

@@ -22,7 +22,7 @@ import { Neighbourhood, neighboursOf } from "../membership/neighbours.ts";
 import type { PingerOptions, Self } from "../membership/ping-sender.ts";
 import type { GossipView } from "../membership/pinger.ts";
 import type { RefusedNode } from "../membership/refusals.ts";
-import { Relays } from "../membership/relays.ts";
+import { memberOfRow, Relays } from "../membership/relays.ts";
 import { whyReplaced } from "../membership/replacement.ts";
 import { adoptAbilities, changesIn, restoreMembers, restoreSupport, rowToSave } from "../membership/restore.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
@@ -256,8 +256,11 @@ export class MemberExchange implements GossipView {
     return this.neighbours.isPinged(id);
   }
 
-  hasJoined(id: string): boolean {
-    return this.#memberList.find(id)?.hasJoined === true;
+  /** A peer that has never answered has only an address. Without relays nothing would name it again, because all lists are equal. */
+  hasJoined(id: string, address = ""): boolean {
+    if (id !== "" || this.hasRelays) return this.#memberList.find(id)?.hasJoined === true;
+    const rows = this.#memberList.saved.filter((row) => row.belongs === "here" && row.hasJoined && row.addresses.includes(address));
+    return rows.some((row) => memberOfRow(this.#deps.membership, row)?.id === "");
   }
 
   takeDials(now: Now): string[] {
