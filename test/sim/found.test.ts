@@ -188,3 +188,9 @@ test.serial("a partition that was declared lost is served before its holders hav
 longTest("a ring is founded although two members could not meet for weeks", async (t) => {
   t.is((await simulate(generatePlan(1_798_914_440_554, { ring: true }))).failure, undefined);
 });
+
+longTest("a ring may remove the new id of a twin that leaves as it takes it", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(1_798_914_441_281, { ring: true }), { transcript: true });
+  t.is(failure, undefined);
+  t.true(...someOf(transcript, (line) => line.includes("n10 reports id-renewed")));
+});

@@ -501,6 +501,7 @@ export class Machine implements Receiver {
         transport: { send },
         onEvent: (event) => {
           if (event.kind === "id-renewed") this.id = event.id;
+          if (event.kind === "id-renewed" && this.isLeaving) this.#mayGo(event.id);
           if (event.kind === "members-changed") this.#remember(replica);
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           traceEvent(this.#world, this, view, event);
