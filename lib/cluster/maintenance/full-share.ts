@@ -40,7 +40,8 @@ export class FullShare implements Share {
     this.isEmpty = replica.store.context.isEmpty;
     this.sources = mark?.sources ?? [];
     this.#hadWaited = mark?.hasWaited === true;
-    this.#pointWhenEmpty = this.isEmpty ? replica.store.history?.point : undefined;
+    const { history } = replica.store;
+    this.#pointWhenEmpty = this.isEmpty || history?.hasEmptyPoint === true ? history?.point : undefined;
   }
 
   sourceMembers(): ClusterMember[] {

@@ -129,6 +129,11 @@ export class History {
     return { history, term, id, position, digest: this.#digest, lostKeys: quarantine.size, stampMs: stamps.latest.ms };
   }
 
+  /** Its point is from before the first write. */
+  get hasEmptyPoint(): boolean {
+    return this.#standing.is === "following" && this.#standing.context.isEmpty;
+  }
+
   get isTorn(): boolean {
     return this.#standing.is === "following" && !this.#equals(this.#standing.point);
   }
