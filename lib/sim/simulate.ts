@@ -95,7 +95,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   await drain();
   await run(world, plan.endMs);
   faults.heal();
-  const rounds = world.failure === undefined ? await converge(world, [...machines.values()], checkSliding) : 0;
+  const rounds = world.failure === undefined ? await converge(world, [...machines.values()], checkSliding, checkPrimary) : 0;
   await idle(world, [...machines.values()], checkPrimary);
   // A copy, because a run that fails can leave a node starting, which logs more lines later.
   return { failure: world.failure, coverage: world.coverage, rounds, transcript: [...(world.transcript ?? [])] };
@@ -121,7 +121,7 @@ export async function run(world: World, untilMs: number): Promise<void> {
 }
 
 /** Returns the number of rounds until convergence. */
-async function converge(world: World, machines: readonly Machine[], checkSliding: (() => void) | undefined): Promise<number> {
+async function converge(world: World, machines: readonly Machine[], checkSliding?: () => void, checkPrimary?: () => void): Promise<number> {
   const healedMs = world.events.nowMs;
   const isRing = world.plan.ring !== undefined;
   const whyDifferent = () => (isRing ? whyUnsettled(world, machines) : areEqual(machines) ? undefined : "the nodes still differ");
@@ -140,8 +140,10 @@ async function converge(world: World, machines: readonly Machine[], checkSliding
       if (hasStreamRecords(world.plan)) checkStreamRecords(world, machines);
       checkSliding?.();
       checkPeers(world, machines);
+      // Only a primary that serves may remove a value. `idle` checks that there is one in the end.
+      const maySweep = checkPrimary === undefined || world.passes(checkPrimary);
       await run(world, world.events.nowMs + NEXT_SWEEP_MS);
-      for (const machine of machines) checkSwept(world, machine);
+      if (maySweep) for (const machine of machines) checkSwept(world, machine);
       return rounds;
     }
     if (rounds > (isRing || hasSlowPages(world.plan) ? RING_ROUNDS_MAX : ROUNDS_MAX)) break;

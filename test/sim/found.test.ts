@@ -194,3 +194,13 @@ longTest("a ring may remove the new id of a twin that leaves as it takes it", as
   t.is(failure, undefined);
   t.true(...someOf(transcript, (line) => line.includes("n10 reports id-renewed")));
 });
+
+longTest("a voter that has joined an empty cluster is not ready after a restart in the middle of its first copy", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(1_798_915_538_087, { primary: "voters" }), { transcript: true });
+  t.is(failure, undefined);
+  t.true(...someOf(transcript, (line) => line.includes("n5 runs, with 6 values")));
+});
+
+longTest("expired values stay while the voters begin their history, and nobody serves", async (t) => {
+  t.is((await simulate(generatePlan(1_798_915_538_214, { primary: "voters" }))).failure, undefined);
+});
