@@ -74,6 +74,10 @@ longTest("no rotation is expected of a ring's node that has lost its table", asy
   t.is((await simulate(generatePlan(1_798_758_991_065, { ring: "zones" }))).failure, undefined);
 });
 
+test.serial("no rotation is expected of a node that waits to join", async (t) => {
+  t.is((await simulate(generatePlan(1_798_916_627_505, { ring: "zones" }))).failure, undefined);
+});
+
 longTest("the final check outlasts an upgrade's wait for a member that never returns", async (t) => {
   t.is((await simulate(withoutAbsence(1_798_776_998_174, { primary: "voters" }))).failure, undefined);
 });
