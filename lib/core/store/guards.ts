@@ -89,8 +89,8 @@ export class RemovalGuard {
   }
 
   /**
-   * A write to this key was replaced before it arrived: a client's version token was faster than the push. That push will have no new dot,
-   * but only it names the values that the write itself has replaced.
+   * A client's version token, or the answer to a read, has brought the dot of a write to this key before its push. That push will have no
+   * new dot, but only it names the values that the write itself has replaced.
    */
   onOvertaken(key: EntryKey): void {
     this.#overtaken.delete(key);

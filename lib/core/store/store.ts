@@ -252,11 +252,11 @@ export class Store {
     const after = checkEntry(entry, before, theirs, merged, this, why);
     const touches = theirs.length === 0 ? touchesDeletedBy(entry, before, after, this, nowMs) : touchesIn(entry.key, before, after, this);
     const farAhead = this.stamps.followSiblings(before, after, nowMs);
-    for (const sibling of theirs) this.#see(sibling.dot);
+    const newValues = theirs.filter(({ dot }) => this.#see(dot)).length;
     const unseen = entry.gone.filter((dot) => this.#see(dot));
     const companions = [...(after.length === 0 && unseen.length > 1 ? unseen : []), ...expiredIn(before, after, nowMs)];
     for (const dot of unseen) this.recentDeletions.add(dot, entry.key, companions);
-    if (unseen.length > 0 && before.some((sibling) => holds(after, sibling))) this.removals.onOvertaken(entry.key);
+    if (newValues + unseen.length > 0 && before.some((sibling) => holds(after, sibling))) this.removals.onOvertaken(entry.key);
     const isSame = sameSiblings(before, after);
     const outcome = { key: entry.key, before, after: isSame ? before : after, theirs, farAhead, arrived: undefined };
     if (isSame && touches === undefined) return outcome;

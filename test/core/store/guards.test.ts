@@ -111,6 +111,16 @@ for (const action of ["write", "deletion"]) {
   }
 }
 
+test("a push that the answer to a read overtook removes its old value", async (t) => {
+  const [{ store: a }, { store: b }] = await Promise.all([openTestStore("a"), openTestStore("b")]);
+  b.merge(a.put("k", json("1"), NOW).entry, a.context, NOW);
+  const slow = a.put("k", json("2"), NOW);
+  b.merge(a.wireEntry("k", []), new Context(), NOW, "asked");
+  t.is(b.count, 2);
+  b.merge(slow.entry, a.context, NOW);
+  t.deepEqual([b.summary(), b.count, b.removals.refused], [a.summary(), 1, 0]);
+});
+
 test("an overtaken write excuses no removal that is unnamed, of another key, or late", async (t) => {
   const { store, all, dots } = await openFilled(2);
   store.remove("k0", [{ incarnation: "faraway!", counter: 1 }], NOW);
