@@ -364,7 +364,7 @@ export class MemberExchange implements GossipView {
     const { instance, extras, name } = ping;
     if (instance === this.#deps.self.instance) return { isForeign: undefined, discovered: [], outputs: [] };
     const { id = "", cluster, members } = extras ?? {};
-    const [formerId] = this.cluster.ids;
+    const [formerId = ""] = this.cluster.ids;
     const wasAlone = this.#identity.saved.isAlone;
     const rejection = cluster === undefined ? undefined : this.admission.admit(ping, cluster, address, now);
     if (rejection !== undefined) return { isForeign: rejection.why, discovered: [], outputs: rejection.outputs };
@@ -379,9 +379,9 @@ export class MemberExchange implements GossipView {
     if (this.hasRelays) this.relays.onPing(ping, members?.hash === this.hash);
     const discovered = this.#unmet(list, version);
     const outputs = this.#removeGone(now);
-    // Save an id at once when it is replaced or first shared, and the first members, who may adopt it from the reply. After a crash the
-    // node would otherwise return as a stranger to them.
-    if (formerId !== undefined && (wasAlone || !this.cluster.ids.includes(formerId))) outputs.push(...this.#announceIfChanged());
+    // Save an id at once when it is adopted, replaced or first shared, and the first members, who may adopt it from the reply. After a
+    // crash the node would otherwise return as a stranger to them.
+    if (this.#identity.hasId && (wasAlone || !this.cluster.ids.includes(formerId))) outputs.push(...this.#announceIfChanged());
     return { isForeign: undefined, discovered, outputs };
   }
 
