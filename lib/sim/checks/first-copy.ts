@@ -46,7 +46,7 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
       // Any filled peer will do, and two founders may have become filled meanwhile.
       const filled = filledDisks();
       const owed = debt.records.filter(
-        ({ dot, fate }) => fate === "live" && !world.mayDiscard(dot) && filled.every((one) => one.knows(dot)),
+        ({ dot, fate, uncertain }) => fate === "live" && !uncertain && !world.mayDiscard(dot) && filled.every((one) => one.knows(dot)),
       );
       const lacking = owed.find(({ dot }) => !replica.store.context.has(dot));
       if (lacking !== undefined) world.fail("ready-too-soon", `${name} is filled without ${ledger.label(lacking.dot)} of ${lacking.key}`);

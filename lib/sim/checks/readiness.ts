@@ -47,7 +47,7 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
     }
     firstCopy?.onClaim();
     const share = (isFounder === true && replica.membership.members().filter(({ isUp }) => isUp).length === 1 ? [] : earlier).filter(
-      (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(world, replica, record, hadWaited),
+      (record) => record.fate === "live" && !record.uncertain && !world.mayDiscard(record.dot) && isOwed(world, replica, record, hadWaited),
     );
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
     isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
