@@ -208,3 +208,17 @@ longTest("a voter that has joined an empty cluster is not ready after a restart 
 longTest("expired values stay while the voters begin their history, and nobody serves", async (t) => {
   t.is((await simulate(generatePlan(1_798_915_538_214, { primary: "voters" }))).failure, undefined);
 });
+
+test.serial("an emptied node owes no value whose lost deletion was still on its way", async (t) => {
+  t.is((await simulate(generatePlan(1_798_917_713_100))).failure, undefined);
+});
+
+test.serial("a push that a read has overtaken makes its removals before it counts as a copy", async (t) => {
+  t.is((await simulate(generatePlan(1_798_917_713_338))).failure, undefined);
+});
+
+test.serial("a node that crashes just after it has adopted a cluster id forms no second cluster with an emptied peer", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(1_798_917_713_712), { transcript: true });
+  t.is(failure, undefined);
+  t.false(...someOf(transcript, (line) => line.includes("peer-foreign")));
+});

@@ -96,4 +96,17 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
     replace: "if (missing.length < assigned.length)",
     ring: true,
   },
+  {
+    name: "a push that a read has overtaken removes nothing",
+    file: "lib/core/store/store.ts",
+    find: "newValues + unseen.length > 0",
+    replace: "unseen.length > 0",
+  },
+  {
+    name: "the point of the empty cluster ends the wait of a voter that restarts",
+    primary: "voters",
+    file: "lib/cluster/maintenance/full-share.ts",
+    find: " || history?.hasEmptyPoint === true",
+    replace: "",
+  },
 ];
