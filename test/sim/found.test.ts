@@ -222,3 +222,7 @@ test.serial("a node that crashes just after it has adopted a cluster id forms no
   t.is(failure, undefined);
   t.false(...someOf(transcript, (line) => line.includes("peer-foreign")));
 });
+
+longTest("the operator forgets a member whose address a copied folder has taken, if the original's folder is lost too", async (t) => {
+  t.is((await simulate(generatePlan(1_798_920_338_125, { ring: true }))).failure, undefined);
+});

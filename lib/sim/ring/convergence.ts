@@ -8,6 +8,7 @@ import type { Partition } from "../../core/data/placement.ts";
 import { allPartitions, partitionOf } from "../../core/partitions/slots.ts";
 import { sameSummary } from "../../core/wire/message.ts";
 import { checkHolders } from "../checks/convergence.ts";
+import { losesFolder } from "../plan.ts";
 import { machineAt } from "../world/address-aliases.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
@@ -60,7 +61,9 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   // A node that has both moved and lost its folder does not replace its former self.
   const hasMoved = (address: string) => (world.addresses.get(machineAt(address)) ?? address) !== address;
   // Nor does a member that takes over its address, as a copied folder does whose original never returns.
-  const takers = running.filter(({ id, original }) => original?.disk.isRetired === true && id === original.id);
+  const lostDisks = world.plan.faults.flatMap((fault) => (losesFolder(fault) && "node" in fault ? world.disks.get(fault.node) : []));
+  const isLostDisk = (disk: Machine["disk"]) => disk.isRetired || lostDisks.includes(disk);
+  const takers = running.filter(({ id, original }) => original !== undefined && isLostDisk(original.disk) && id === original.id);
   const isTakenOver = (id: string, address: string) => id !== "" && takers.some(({ name }) => name === machineAt(address));
   const isGone = (id: string, address: string) =>
     machines.every((machine) => machine.id !== id) && (hasMoved(address) || isTakenOver(id, address));
