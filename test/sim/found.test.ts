@@ -226,3 +226,10 @@ test.serial("a node that crashes just after it has adopted a cluster id forms no
 longTest("the operator forgets a member whose address a copied folder has taken, if the original's folder is lost too", async (t) => {
   t.is((await simulate(generatePlan(1_798_920_338_125, { ring: true }))).failure, undefined);
 });
+
+longTest("a paused primary confirms no write whose second copy its successor has discarded", async (t) => {
+  const { failure, coverage } = await simulate(generatePlan(65_344_897, { primary: "voters" }));
+  t.is(failure, undefined);
+  t.true(...compared(coverage.of("writes-discarded"), ">", 0));
+  t.true(...compared(coverage.of("unknown-outcome"), ">", 0));
+});

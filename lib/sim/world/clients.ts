@@ -95,7 +95,7 @@ export class Clients {
     running.kv.write(operations, { copies }).then(
       (receipt) => {
         this.#onReceipt({ ...operation, copies }, machine, submitted, receipt, startedMs);
-        this.#acknowledge(operation, running.node.primary, term);
+        this.#acknowledge(operation, machine, running.node.primary, term, this.#lacksCopies(submitted, receipt, startedMs));
       },
       (error: unknown) => this.#onError(operation, machine, submitted, wasMarked, error),
     );
@@ -131,16 +131,19 @@ export class Clients {
     return Buffer.from(text, "utf8");
   }
 
-  /** With voters, a write may be discarded until a majority has confirmed it. */
-  #acknowledge({ id, parts }: PlannedOperation, primary: Primary | undefined, term: number): void {
-    const acknowledge = (): void => parts.forEach((part) => this.#world.merging.acknowledge(part, id));
+  /** With voters, a write and its copies may be discarded until a majority has confirmed it. Only then does the client get the receipt. */
+  #acknowledge(operation: PlannedOperation, machine: Machine, primary: Primary | undefined, term: number, lacksCopies: boolean): void {
+    const acknowledge = (): void => {
+      if (lacksCopies) this.#fail("copies-not-durable", operation, machine);
+      for (const part of operation.parts) this.#world.merging.acknowledge(part, operation.id);
+    };
     const confirmed = this.#world.plan.primary?.voters !== undefined ? primary!.confirmed(term) : undefined;
     if (confirmed === undefined) acknowledge();
     else confirmed.then(acknowledge, () => this.#world.coverage.count("unknown-outcome"));
   }
 
   #onReceipt(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], receipt: KvReceipt, startedMs: number): void {
-    const { ledger, disks } = this.#world;
+    const { ledger } = this.#world;
     const records = submitted.flatMap((part) => part.records);
     this.#world.log(() => `client #${operation.id} is acknowledged: durable on ${receipt.copies}`);
     submitted.forEach(({ records: own, demand, isTouch }, i) => {
@@ -164,14 +167,18 @@ export class Clients {
       }
     }
     if (receipt.copies < operation.copies && records.length > 0) this.#fail("too-few-copies-acknowledged", operation, machine);
+  }
+
+  #lacksCopies(submitted: readonly Submitted[], receipt: KvReceipt, startedMs: number): boolean {
     // A disk that has lost data since may have held the write at the time.
-    if (receipt.copies <= 1 || this.#world.lastLossMs >= startedMs) return;
+    if (receipt.copies <= 1 || this.#world.lastLossMs >= startedMs) return false;
+    const records = submitted.flatMap((part) => part.records);
     const countHolders = (some: readonly WriteRecord[]) =>
-      [...disks.values()].filter((disk) => some.every((record) => this.#isHeld(record, disk))).length;
+      [...this.#world.disks.values()].filter((disk) => some.every((record) => this.#isHeld(record, disk))).length;
     // In a ring each key has its own holders, and one of them may have handed off its copy since.
     const groups = this.#world.plan.ring === undefined ? [records] : this.#world.lastMoveMs < startedMs ? records.map((one) => [one]) : [];
-    if (groups.some((group) => countHolders(group) < receipt.copies)) this.#fail("copies-not-durable", operation, machine);
     this.#world.coverage.count("two-copies");
+    return groups.some((group) => countHolders(group) < receipt.copies);
   }
 
   #isHeld(record: WriteRecord, disk: Machine["disk"]): boolean {
