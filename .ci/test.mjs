@@ -93,7 +93,8 @@ async function runFullSteps() {
 
 async function simulate(from, seedsByMode) {
   for (const [mode, seeds] of Object.entries(seedsByMode)) {
-    const args = ["simulate", mode, `--from=${from}`, `--seeds=${seeds}`, "--jobs=1"].filter(Boolean);
+    // Shrinking can take a quarter of an hour from the tests beside it. The replay of a failing seed does it.
+    const args = ["simulate", mode, `--from=${from}`, `--seeds=${seeds}`, "--jobs=1", "--no-shrink"].filter(Boolean);
     await step(args.join(" "), ["dist/cmd/main.js", ...args]);
   }
 }
