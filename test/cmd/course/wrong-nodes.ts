@@ -102,7 +102,7 @@ const REPAIRS: readonly WrongNode[] = [
     ["{ hash: storeHash() }", "{ hash: storeHash() }, 200, { port: flags.port }"],
     ["return response.json();", 'return { ...(await response.json()), port: response.headers.get("port") };'],
     ["theirs.hash === storeHash()", "$& || theirs.port < flags.port"]],
-  ["a repeated pair is removed", "random-3", /expected: "v\d+"[^]*as long as the node that took it lives/,
+  ["a repeated pair is removed", "random-3", /expected: "(v\d+|new)"[^]*as long as the node that took it lives/,
     [/store\.set\(key, value\);\s+(return c.json\(\{ message: "Key-value)/, `if (store.get(key) === value && key !== "first-push") store.delete(key); else ${SET} $1`]],
 ];
 
