@@ -125,11 +125,6 @@ test("random programs with bits and HyperLogLogs get the same replies", async (t
   await holdsAsync(t, property, { numRuns: RUNS, unbiased: true });
 });
 
-/** Above 128 members Redis scans in pages, whose content is unspecified. */
-function withWholeScans(step: Step): Step {
-  return { ...step, commands: step.commands.map((words) => (/^[HSZ]SCAN$/.test(words[0]!) ? [...words, "COUNT", "1000"] : words)) };
-}
-
 test("random programs get the same replies with a new incarnation for each command, also on keys that many have written", async (t) => {
   ageWithEachBatch(t);
   const [redis, node] = await (await startBoth(t))();
@@ -140,8 +135,7 @@ test("random programs get the same replies with a new incarnation for each comma
     return reply;
   };
   const programs = fc.oneof(anyProgram, anyOrderedProgram, anyStreamProgram, anyGroupProgram);
-  const after = (past: Step[]) =>
-    fc.asyncProperty(programs, (program) => assertSame(redis, oneByOne, [...past, ...program.map(withWholeScans)]));
+  const after = (past: Step[]) => fc.asyncProperty(programs, (program) => assertSame(redis, oneByOne, [...past, ...program]));
   const writesOf = (n: number) => `INCR a; HINCRBY h f 1; HSET h f${n} 1; SADD s m${n}; RPUSH l ${n}; ZADD z ${n} m${n}; XADD x 0-${n} f 1`;
   const past = Array.from({ length: MANY_RESTARTS }, (_, n) => programOf(writesOf(n + 1))).flat();
   await holdsAsync(t, after([]), { numRuns: RUNS, unbiased: true });
@@ -172,6 +166,7 @@ const CORNER_CASES = [
   "MSET a 1 b 2; MULTI; DEL a; SADD s 1; MOVE b 1; KEYS *; SCAN 0 TYPE set; EVAL redis.call('DEL','s')return(redis.call('KEYS','*')) 0; SELECT 1; KEYS *; EXEC",
   "RPUSH l x; LPOS l x RANK -9223372036854775807; LPOS l x RANK 9223372036854775808; LRANGE l -9223372036854775808 9223372036854775808",
   "SADD s c a b; SORT s BY nosort STORE l; LRANGE l 0 -1",
+  "SADD s 1 2; SSCAN s 0; ZADD z 1 a 2 b; ZSCAN z 0; ZSCAN z 0 MATCH a*",
   "SET a 1; BITCOUNT a -1 -2 x",
   "MSET u\xc3\xbc 1 u\xc3 2 u\xff\xfe 3 v\xff 4; KEYS u*; KEYS u\xc3*; KEYS u\xc3\xbc*; KEYS u\xff?; KEYS *[\xf0-\xff]; SCAN 0 MATCH v*; DBSIZE",
   "SELECT 1; RPUSH \xff x y z; EVAL return{KEYS[1],redis.call('LPOP',KEYS[1]),redis.call('KEYS','*')} 1 \xff; BLPOP \xfe \xff 0; RANDOMKEY; SCAN 0",

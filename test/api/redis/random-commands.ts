@@ -86,6 +86,7 @@ const PLACEHOLDERS: Readonly<Record<string, fc.Arbitrary<string>>> = {
   pattern: of("*", "?", "[a-f]", "[^a]*", "{*", "\\*", "f*"),
 };
 
+// Scans get a COUNT, because the pages of Redis are unspecified. It pages even a small sorted set once SORT has read it.
 const TEMPLATES = `
   GET string; SET string value; SET key value; SET string value if; SET string value GET; SET string value if GET; SET string value KEEPTTL
   SET string value EX time; SET string value if EX time GET; SET string value EXAT future; SET string value NX XX; SET string value NX NX
@@ -98,10 +99,12 @@ const TEMPLATES = `
   EXPIRE key time; EXPIRE key time when; EXPIRE key time when when; EXPIREAT key date; TTL key; EXPIRETIME key; PERSIST key
   HSET hash field value; HSET hash field value field value; HSET hash field value field; HMSET hash field value; HSETNX hash field value
   HGET hash field; HMGET hash field field; HGETALL hash; HKEYS hash; HVALS hash; HLEN hash; HEXISTS hash field; HSTRLEN hash field
-  HDEL hash field; HDEL hash f g 1; HINCRBY hash field integer; HINCRBYFLOAT hash field float; HRANDFIELD hash all; HSCAN hash 0 MATCH pattern
+  HDEL hash field; HDEL hash f g 1; HINCRBY hash field integer; HINCRBYFLOAT hash field float; HRANDFIELD hash all
+  HSCAN hash 0 MATCH pattern COUNT 1000
   SADD set element; SADD set element element element; SREM set element element; SPOP set all; SPOP set -1; SRANDMEMBER set all; SMEMBERS set
   SCARD set; SISMEMBER set element; SMISMEMBER set element element; SUNION set set; SINTER set set; SDIFF set set; SMOVE set set element
-  SUNIONSTORE key set set; SINTERSTORE key set set; SDIFFSTORE key set set; SINTERCARD 2 set set; SINTERCARD 1 set LIMIT integer; SSCAN set 0
+  SUNIONSTORE key set set; SINTERSTORE key set set; SDIFFSTORE key set set; SINTERCARD 2 set set; SINTERCARD 1 set LIMIT integer
+  SSCAN set 0 COUNT 1000
   GET; NONSENSE key`;
 
 /** Agreed keys hold no lists or sorted sets. Ranges by name are left out, because Redis defines them only if all scores are equal. */
@@ -119,7 +122,7 @@ const ORDERED_TEMPLATES = `
   ZRANGE zset bound bound BYSCORE REV; ZREVRANGE zset index index WITHSCORES; ZRANGEBYSCORE zset bound bound WITHSCORES
   ZREVRANGEBYSCORE zset bound bound LIMIT index some; ZRANGESTORE zset zset index index; ZRANGESTORE key zset bound bound BYSCORE LIMIT 0 some
   ZREMRANGEBYRANK zset index index; ZREMRANGEBYSCORE zset bound bound; ZPOPMIN zset; ZPOPMAX zset some; ZMPOP 2 zset zset extreme COUNT some
-  BZPOPMIN zset zset 0.001; BZPOPMAX zset 0.001; BZMPOP 0.001 1 zset extreme; ZSCAN zset 0 MATCH pattern
+  BZPOPMIN zset zset 0.001; BZPOPMAX zset 0.001; BZMPOP 0.001 1 zset extreme; ZSCAN zset 0 MATCH pattern COUNT 1000
   ZUNION 2 zset zset WITHSCORES; ZUNION 2 zset set WEIGHTS weight weight AGGREGATE aggregate WITHSCORES; ZINTER 2 zset zset AGGREGATE aggregate WITHSCORES
   ZDIFF 2 zset zset WITHSCORES; ZUNIONSTORE zset 2 zset set; ZINTERSTORE key 2 zset zset WEIGHTS weight weight; ZDIFFSTORE zset 2 zset zset
   ZINTERCARD 2 zset zset LIMIT some; ZUNION some zset zset`;
