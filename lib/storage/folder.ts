@@ -1,13 +1,13 @@
 /**
  * The data folder: created if missing, recognised by a marker file, and opened at most once per process.
  *
- * The marker names the format. A non-empty folder without a marker is left alone, and a newer format is rejected. A draft of the marker is
- * written before the database is created, and renamed afterwards. So a marker without a database means data loss, while a draft means that
- * creation was interrupted and can resume.
+ * The marker names the format. A non-empty folder without a marker is left alone, and a newer format is rejected. An empty draft of the
+ * marker is created before the database, and is filled and renamed afterwards. So a marker without a database means data loss, while a
+ * draft means that creation was interrupted and can resume.
  *
  * LMDB's locks keep other processes out (lmdb/lmdb.ts), but do not detect a second opening in this process.
  */
-import { open, readdir, readFile, realpath, rename, rm, stat } from "node:fs/promises";
+import { readdir, readFile, realpath, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { replaceFileDurably } from "./atomic-file.ts";
@@ -61,7 +61,7 @@ export interface Folder {
   readonly path: string;
   /** The folder had no store before, so the database may be missing. */
   readonly fresh: boolean;
-  /** Writes the marker durably, with today's format. Call when the database exists, and before the first write. */
+  /** Writes the marker durably, with today's format. Call when the database is locked, and before the first write. */
   markAsOurs(): Promise<void>;
   /** Allows this process to open the folder again. */
   release(): void;
@@ -207,21 +207,17 @@ function markerText(format: number): string {
   return `${JSON.stringify({ name: MARKER_NAME, format, note })}\n`;
 }
 
+/** The folder is not locked yet, and another process may be renaming its draft. So this neither truncates nor writes. */
 async function draftMarker(path: string): Promise<void> {
-  const file = await open(join(path, MARKER_DRAFT), "w", FILE_MODE);
-  try {
-    await file.writeFile(markerText(STORAGE_FORMAT));
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await writeFile(join(path, MARKER_DRAFT), "", { flag: "a", mode: FILE_MODE, flush: true });
   await syncFolder(path);
 }
 
 async function placeMarker(path: string): Promise<void> {
+  // Another process may have used the folder before this one got the lock.
+  if ((await formatOf(path)) !== undefined) return;
   // LMDB does not sync the first pages of a new file. Without them, a power loss could leave a marker beside an empty database.
   await syncFile(join(path, DATA_FILE));
-  await rename(join(path, MARKER_DRAFT), join(path, MARKER_FILE));
-  await syncFolder(path);
+  await setFormat(path, STORAGE_FORMAT);
   await syncFolder(dirname(path));
 }

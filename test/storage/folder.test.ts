@@ -1,10 +1,11 @@
 /** A data folder is created if missing, and rejected if it is foreign, newer, or open in another process. */
-import { mkdir, readdir, readFile, rename, stat, symlink, writeFile } from "node:fs/promises";
+import { cp, mkdir, readdir, readFile, rename, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { ConcordError, type ErrorCode } from "../../lib/core/errors.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
-import { MARKER_FILE, openFolder } from "../../lib/storage/folder.ts";
+import { formatOf, MARKER_FILE, openFolder, setFeatures } from "../../lib/storage/folder.ts";
+import { probeOrRemake } from "../../lib/storage/lmdb/unfinished.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 import { testOnLinux } from "../support/linux.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -168,6 +169,28 @@ test("folder: at most one of several concurrent processes opens it", async (t) =
     await Promise.all(children.map((child) => child.kill()));
     await fillOnce(folder);
   }
+});
+
+test("folder: a process without the lock leaves the draft alone, which another may be about to rename", async (t) => {
+  const folder = await temporaryFolder(t);
+  const draft = join(folder, `.${MARKER_FILE}`);
+  await writeFile(draft, "of the other process");
+  (await openFolder(folder)).release();
+  t.is(await readFile(draft, "utf8"), "of the other process");
+});
+
+test("folder: a process that found it empty keeps the format and the data file of one that was faster", async (t) => {
+  const [folder, faster] = [await temporaryFolder(t), await temporaryFolder(t)];
+  const slower = await openFolder(folder);
+  t.teardown(() => slower.release());
+  await fillOnce(faster);
+  await setFeatures(faster, { hasVoters: true });
+  await cp(faster, folder, { recursive: true });
+  await slower.markAsOurs();
+  t.is(await formatOf(folder), 6);
+  await writeFile(join(folder, "data.mdb"), Buffer.alloc(8_192));
+  await t.throwsAsync(probeOrRemake(folder, slower.fresh), { code: "damaged" });
+  t.true(...including(await readdir(folder), "data.mdb"));
 });
 
 test("an unreadable data file is recreated only if the folder has no marker yet", async (t) => {

@@ -7,6 +7,7 @@
 import { stat, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
+import { formatOf } from "../folder.ts";
 import { DATA_FILE, probe } from "./probe.ts";
 
 /** Like `probe`, but removes a damaged file if the folder has no marker yet. */
@@ -17,8 +18,8 @@ export async function probeOrRemake(folder: string, fresh: boolean): Promise<voi
     await probe(folder, fresh);
   } catch (error) {
     if (!fresh || !(error instanceof ConcordError) || error.code !== "damaged") throw error;
-    // Another process may already have replaced the damaged file.
-    if ((await inodeOf(path)) !== before) throw error;
+    // Another process may already have replaced the damaged file, or placed the marker and acknowledged writes.
+    if ((await inodeOf(path)) !== before || (await formatOf(folder)) !== undefined) throw error;
     await unlink(path);
   }
 }
