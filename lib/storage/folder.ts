@@ -79,6 +79,7 @@ export async function openFolder(folder: string): Promise<Folder> {
   held.add(identity);
   try {
     const format = await checkMarker(path);
+    await checkRoomForLockFile(path);
     const markAsOurs = async (): Promise<void> => {
       if (format === undefined) await placeMarker(path);
       else if (format < STORAGE_FORMAT) await setFormat(path, STORAGE_FORMAT);
@@ -205,6 +206,15 @@ function parseMarker(path: string, text: string): { readonly name?: unknown; rea
 function markerText(format: number): string {
   const note = "The data of one Concord node. Do not edit; copy only while the node is stopped.";
   return `${JSON.stringify({ name: MARKER_NAME, format, note })}\n`;
+}
+
+/** LMDB maps its lock file, and gets SIGBUS if the disk has no block for it. Only a real write also detects an exhausted quota. */
+async function checkRoomForLockFile(path: string): Promise<void> {
+  const lock = await stat(join(path, "lock.mdb")).catch(() => undefined);
+  if (lock !== undefined && lock.blocks > 0) return;
+  makeRoomForSmallFile(path);
+  const trial = join(path, ".concord-room");
+  await writeFile(trial, Buffer.alloc(DRAFT_ROOM_BYTES), { mode: FILE_MODE }).finally(() => rm(trial, { force: true }));
 }
 
 /** The folder is not locked yet, and another process may be renaming its draft. So this neither truncates nor writes. */

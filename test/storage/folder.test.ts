@@ -1,12 +1,14 @@
 /** A data folder is created if missing, and rejected if it is foreign, newer, or open in another process. */
-import { cp, mkdir, readdir, readFile, rename, stat, symlink, writeFile } from "node:fs/promises";
+import { cp, mkdir, readdir, readFile, rename, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { ConcordError, type ErrorCode } from "../../lib/core/errors.ts";
+import { BALLAST_FILE } from "../../lib/storage/ballast.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { formatOf, MARKER_FILE, openFolder, setFeatures } from "../../lib/storage/folder.ts";
 import { probeOrRemake } from "../../lib/storage/lmdb/unfinished.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
+import { testWithSmallDisk, withSmallDisk } from "../support/conditions.ts";
 import { testOnLinux } from "../support/linux.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { startChild } from "./disk.ts";
@@ -191,6 +193,30 @@ test("folder: a process that found it empty keeps the format and the data file o
   await writeFile(join(folder, "data.mdb"), Buffer.alloc(8_192));
   await t.throwsAsync(probeOrRemake(folder, slower.fresh), { code: "damaged" });
   t.true(...including(await readdir(folder), "data.mdb"));
+});
+
+testWithSmallDisk("folder: a first opening on a disk with a few free blocks is refused, and does not crash", async (t) => {
+  for (const kib of [4, 8, 12, 64, 68]) {
+    const disk = await temporaryFolder(t);
+    const child = startChild(t, "hold", join(disk, "data"), "disk", withSmallDisk(disk, kib * 1024));
+    t.like(await child.next(), { refused: "disk-full" }, `${kib} KiB`);
+  }
+});
+
+testWithSmallDisk("folder: one without its lock file on a full disk is not damaged, and opens if it has a ballast", async (t) => {
+  const source = await temporaryFolder(t);
+  await fillOnce(source);
+  await rm(join(source, "lock.mdb"));
+  for (const [ballastBytes, expected] of [
+    [0, { refused: "disk-full" }],
+    [4 * 1024 * 1024, { open: true }],
+  ] as const) {
+    await writeFile(join(source, BALLAST_FILE), Buffer.alloc(ballastBytes, 1));
+    const disk = await temporaryFolder(t);
+    const copyAndFill = ["sh", "-c", 'cp -r "$0" "$1/data"; cat /dev/zero >"$1/other"; shift; exec "$@"', source, disk];
+    const child = startChild(t, "hold", join(disk, "data"), "disk", [...withSmallDisk(disk, 8 * 1024 * 1024), ...copyAndFill]);
+    t.like(await child.next(), expected);
+  }
 });
 
 test("an unreadable data file is recreated only if the folder has no marker yet", async (t) => {
