@@ -194,3 +194,9 @@ export async function runFourthRelease(): Promise<unknown[]> {
   const newCodes: ClientErrorCode[] = ["wrong-type"];
   return [...results, changed.count, changed.added, changed.removed, changed.ids, newCodes];
 }
+
+/** Added in 0.11.0. */
+export function runEleventhRelease(store: Connection): Promise<number> {
+  const options: Sdk.DeleteManyOptions = { ...call, copies: 2, scope: "all drafts" };
+  return store.deleteMany(["k"], options);
+}
