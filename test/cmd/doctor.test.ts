@@ -1,7 +1,7 @@
 /** `concord doctor` reports only what is so: in each mode, a healthy cluster and each drill give exactly these findings. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { isDeepStrictEqual } from "node:util";
+import { inspect, isDeepStrictEqual } from "node:util";
 import type { ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
@@ -60,15 +60,20 @@ async function expectFindings(t: ExecutionContext, { url }: TestNode, expected: 
   let rows: Row[] = [];
   let texts = "";
   const isExpected = async (): Promise<boolean> => {
-    const report = JSON.parse((await runCommand(doctor, [`--node=${url}`, "--json"])).stdout) as { looks: Finding[]; nodes: Row[] };
+    const run = await runCommand(doctor, [`--node=${url}`, "--json"]);
+    if (run.stdout === "") throw new Error(`doctor gave no report: ${JSON.stringify(run)}`);
+    const report = JSON.parse(run.stdout) as { looks: Finding[]; nodes: Row[] };
     // This machine's disk may really be nearly full.
     found = report.looks.map(({ what }) => what.replace(/ since .*/, "")).filter((what) => !what.endsWith("nearly full"));
     rows = report.nodes;
     texts = report.looks.map(({ text }) => text).join("\n");
     return isDeepStrictEqual(found, expected);
   };
-  await waitFor(drill, isExpected).catch(() => undefined);
-  t.deepEqual(found, [...expected], `${drill}\n${texts}`);
+  const failure = await waitFor(drill, isExpected).then(
+    () => "",
+    (error: unknown) => inspect(error),
+  );
+  t.deepEqual({ found, failure }, { found: [...expected], failure: "" }, `${drill}\n${texts}`);
   t.false(
     rows.some(({ reads, writes }) => reads === "closed" || writes === "closed"),
     `${drill}: no node asks for an access token`,

@@ -39,6 +39,9 @@ export interface Nodes {
 /** Minimum interval between probes of the nearer nodes. Only requests trigger probes. */
 const RETURN_AFTER_MS = 10_000;
 
+/** A primary that loses its role closes its connections, and then those in its backlog, where the first retry may be. */
+const RECONNECTS_MAX = 2;
+
 /** Failures that may not occur on another node. */
 export const NODE_SPECIFIC: ReadonlySet<string> = new Set([
   ...["unreachable", "timeout", "not-a-node", "internal", "damaged", "peer-failed"],
@@ -116,14 +119,14 @@ export function createNodes(
         if (failure !== undefined) throw failure;
         return reply;
       };
-      const withReconnect = async (node: string): Promise<Reply> => {
+      const withReconnect = async (node: string, left = RECONNECTS_MAX): Promise<Reply> => {
         try {
           return await once(node);
         } catch (error) {
           // The node may have closed a keep-alive connection. With no other node to try, retry the same one.
           const wasDisconnected = error instanceof ClientError && error.code === "unreachable" && error.mayBeStored;
-          if (!wasDisconnected || attempt.kind === "write" || addresses.length > 1) throw error;
-          return once(node);
+          if (!wasDisconnected || attempt.kind === "write" || addresses.length > 1 || left === 0) throw error;
+          return withReconnect(node, left - 1);
         }
       };
       const mayRetry = (error: ClientError): boolean =>

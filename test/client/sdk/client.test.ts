@@ -136,6 +136,18 @@ test("after a keep-alive connection is closed, a read is retried but a write is 
   t.is(requests, 4);
 });
 
+test("a read survives the closing of its connection and of its first retry, as when a primary yields, but not a third", async (t) => {
+  let toClose = 2;
+  const client = await clientOf(t, (incoming, outgoing) => {
+    if (toClose-- > 0) incoming.socket.destroy();
+    else outgoing.writeHead(200, { "content-type": "application/json", "concord-token": "t" }).end("1");
+  });
+  t.is(await client.get("k"), 1);
+  toClose = 4;
+  await t.throwsAsync(client.get("k"), failure("peer-failed", /connection reset|socket hang up/));
+  t.is(toClose, 1);
+});
+
 test("an invalid node URL is rejected before anything is sent", (t) => {
   for (const node of ["localhost:8001", "ftp://localhost:8001", "http://localhost:8001/store", "http://u:p@localhost", ""]) {
     t.throws(() => createClient({ node }), failure("invalid", /is not the URL of a node, such as/), node);
