@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
+import { StudentCluster } from "../../../cmd/commands/lesson/build/cluster.ts";
 import { lesson } from "../../../cmd/commands/lesson/lesson.ts";
 import { MAIN } from "../../support/launch.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
@@ -20,6 +21,14 @@ const PYTHON = [
   ...["python3", "-c"],
   "import runpy, socket, sys, time; socket.getfqdn = lambda *_: time.sleep(9999); runpy.run_path(sys.argv.pop(1))",
 ];
+
+test.serial("checkers that run at the same time share no port, also before their nodes listen", async (t) => {
+  // Among this many random ports, some would be equal.
+  const clusters = Array.from({ length: 100 }, () => new StudentCluster([], ""));
+  t.teardown(() => Promise.all(clusters.map((cluster) => cluster.close())));
+  for (const cluster of clusters) await cluster.open();
+  t.is(new Set(clusters.flatMap(({ nodes, fourth }) => [...nodes, fourth].map(({ port }) => port))).size, 400);
+});
 
 test.serial("a real node passes every step, Python the third, and the last solution the second", async (t) => {
   const cases = [

@@ -1,5 +1,7 @@
 /** Three processes of the student's program, and the network between them. */
 import { randomInt } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isTaken } from "../../up/ports.ts";
 import { carriesData, Network } from "./network.ts";
@@ -13,9 +15,9 @@ import { Program } from "./program.ts";
  */
 export type Design = "pairs" | "dots" | "real";
 
-/** Below the ports that systems give to outgoing connections. */
+/** Five ports at this distance stay below those that systems give to outgoing connections. */
 const PORT_MIN = 20_000;
-const PORT_MAX = 30_000;
+const PORT_STEP = 2_000;
 
 export const PING_MS = 1_000;
 export const TIMEOUT_MS = 2_000;
@@ -33,6 +35,7 @@ export class StudentCluster {
   readonly #programs: Program[] = [];
   readonly #command: readonly string[];
   readonly #folder: string;
+  readonly #reservation = createServer((socket) => socket.destroy());
 
   /** `folder` gets the logs. */
   constructor(command: readonly string[], folder: string) {
@@ -46,11 +49,7 @@ export class StudentCluster {
 
   /** Starts no process yet. */
   async open(): Promise<void> {
-    while (this.#programs.length < 4) {
-      const port = randomInt(PORT_MIN, PORT_MAX);
-      if (this.#programs.every((node) => node.port !== port) && !(await isTaken(port)))
-        this.#programs.push(new Program(`node${this.#programs.length + 1}`, port, this.#folder));
-    }
+    for (const [at, port] of (await this.#reservePorts()).entries()) this.#programs.push(new Program(`node${at + 1}`, port, this.#folder));
     this.nodes.push(...this.#programs.slice(0, 3));
     await this.network.open(this.nodes);
     await this.aside.open(this.#programs.slice(1));
@@ -76,5 +75,21 @@ export class StudentCluster {
     await Promise.all(this.#programs.map((node) => node.kill()));
     this.network.close();
     this.aside.close();
+    this.#reservation.close();
+  }
+
+  /** A node's port looks free whenever the node is stopped. So a checker listens on a fifth port, which keeps other checkers off the four. */
+  async #reservePorts(): Promise<number[]> {
+    for (;;) {
+      const first = PORT_MIN + randomInt(PORT_STEP);
+      const ports = [1, 2, 3, 4].map((at) => first + at * PORT_STEP);
+      if ((await Promise.all(ports.map(isTaken))).includes(true)) continue;
+      try {
+        await once(this.#reservation.listen(first, "127.0.0.1"), "listening");
+        return ports;
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
+      }
+    }
   }
 }
