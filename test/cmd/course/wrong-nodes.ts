@@ -88,6 +88,7 @@ const REPAIRS: readonly WrongNode[] = [
   ["the frequency is built in", "pings", /between the pings from --pingfreq/, ["*/${flags.pingfreq}", "*"]],
   ["peers are up at the start", "pings", /counts as down at your start/, ["new Set<string>()", "new Set(peers)"]],
   ["it repairs at every ping", "pings", /only ping it/, ["if (up.has(peer)) return;", ""]],
+  ["it repairs a while after every ping", "pings", /only ping it/, ["if (up.has(peer)) return;", "if (up.has(peer)) await new Promise((go) => setTimeout(go, 700));"]],
   ["it never asks for the hash", "compare", /ask for its hash/, [/const theirs = .*\n.*\n/, ""]],
   ["any answer to a ping will do", "compare", /without a 200 has failed/, ["!response.ok", '!response.ok && path !== "/ping"']],
   ["it ignores the hash", "compare", /only if that differs/, ["theirs.hash === storeHash()", "false"]],

@@ -41,6 +41,9 @@ export const PING_AND_REPAIR: readonly Check[] = [
         const isPinged = (): boolean => isRegular("/ping") || (scene.design === "dots" && isRegular(HASH.path));
         await scene.awaits(isPinged, `pings from ${link.from.name} to ${link.to.name}, one second apart`, hint);
       }
+      // Only the third ping proves that no comparison has followed the second.
+      const isKnown = (link: Link): boolean => messages.filter((one) => isOn(link)(one) && isPing(one) && hasSucceeded(one)).length >= 3;
+      if (scene.design === "pairs") await scene.until(() => links.every(isKnown));
       await untilCalm(scene);
       if (scene.design === "pairs") for (const link of links) checkComparisons(scene, link);
       await checkPingFlag(scene);
