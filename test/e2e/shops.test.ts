@@ -12,7 +12,7 @@ import { forget } from "../../cmd/commands/members.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { readRestoredMembers } from "../../lib/storage/backup/members.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { NEWEST, releasedProgram } from "../released/releases.ts";
+import { releasedProgram, TENTH } from "../released/releases.ts";
 import { testWithSmallDisk, withSmallDisk } from "../support/conditions.ts";
 import { compared, someOf } from "../support/explained.ts";
 import { send } from "../support/http.ts";
@@ -105,32 +105,29 @@ for (const count of [1, 2]) {
   const title = count === 1 ? "one hub" : "two hubs";
 
   for (const isOlder of [false, true])
-    test.serial(
-      `${title}: three shops run on copies of one folder${isOlder ? " of the newest release" : ""}, and one is away`,
-      async (t) => {
-        const { hubs, leap, shop, extendOffline } = await openStar(t, count);
-        const image = await (await shop("image", isOlder ? { program: await releasedProgram(t, NEWEST) } : {})).start();
-        await allAlive([...hubs, image]);
-        await stop([image]);
-        const shops = await Promise.all(["shop1", "shop2", "shop3"].map((name) => shop(name)));
-        for (const { options } of shops) await cp(image.options.folder!, options.folder!, { recursive: true });
-        await start(shops);
-        const hasThree = async ({ client }: NodeProcess) =>
-          (await client.status()).peers.filter(({ name, status }) => name.startsWith("shop") && status === "alive").length === 3;
-        for (const hub of hubs) await waitFor("three shops", () => hasThree(hub), { nodes: [hub, ...shops] });
-        const advice = shops[0]!.lines.map((line) => /last ran as image.*concord forget (\w+)/.exec(line)?.[1]).find(Boolean);
-        t.is(advice === undefined, isOlder);
-        if (advice !== undefined) t.like(await runCommand(forget, [advice, `--node=${hubs[0]!.url}`]), { exitCode: 0 });
-        await createCarts(shops[0]!);
-        await sameHash([...hubs, ...shops]);
-        await extendOffline(shops[2]!);
-        await start(hubs);
-        await leap(3 * HOUR_MS);
-        await untilSwept(shops[0]!);
-        await shops[2]!.start();
-        await expectCarts(t, [...hubs, ...shops]);
-      },
-    );
+    test.serial(`${title}: three shops run on copies of one folder${isOlder ? " of 0.10.0" : ""}, and one is away`, async (t) => {
+      const { hubs, leap, shop, extendOffline } = await openStar(t, count);
+      const image = await (await shop("image", isOlder ? { program: await releasedProgram(t, TENTH) } : {})).start();
+      await allAlive([...hubs, image]);
+      await stop([image]);
+      const shops = await Promise.all(["shop1", "shop2", "shop3"].map((name) => shop(name)));
+      for (const { options } of shops) await cp(image.options.folder!, options.folder!, { recursive: true });
+      await start(shops);
+      const hasThree = async ({ client }: NodeProcess) =>
+        (await client.status()).peers.filter(({ name, status }) => name.startsWith("shop") && status === "alive").length === 3;
+      for (const hub of hubs) await waitFor("three shops", () => hasThree(hub), { nodes: [hub, ...shops] });
+      const advice = shops[0]!.lines.map((line) => /last ran as image.*concord forget (\w+)/.exec(line)?.[1]).find(Boolean);
+      t.is(advice === undefined, isOlder);
+      if (advice !== undefined) t.like(await runCommand(forget, [advice, `--node=${hubs[0]!.url}`]), { exitCode: 0 });
+      await createCarts(shops[0]!);
+      await sameHash([...hubs, ...shops]);
+      await extendOffline(shops[2]!);
+      await start(hubs);
+      await leap(3 * HOUR_MS);
+      await untilSwept(shops[0]!);
+      await shops[2]!.start();
+      await expectCarts(t, [...hubs, ...shops]);
+    });
 
   test.serial(`${title}: a shop joins while another with its address is closed`, async (t) => {
     const { hubs, leap, shop, extendOffline } = await openStar(t, count);
@@ -310,9 +307,9 @@ test.serial("the backup of a stopped hub's folder names the same members as that
   t.deepEqual([await membersBy(`--data=${hub.options.folder}`, "stopped"), running.map(({ name }) => name)], [running, ["hub1", "shop1"]]);
 });
 
-test.serial("the newest release restores a backup that names members", async (t) => {
+test.serial("0.10.0 restores a backup that names members", async (t) => {
   const { hubs, home } = await openStar(t, 1);
-  const [file, folder, program] = [join(home, "backup"), join(home, "older"), await releasedProgram(t, NEWEST)];
+  const [file, folder, program] = [join(home, "backup"), join(home, "older"), await releasedProgram(t, TENTH)];
   await createCarts(hubs[0]!);
   t.like(await runCommand(backup, [file, `--node=${hubs[0]!.url}`]), { exitCode: 0 });
   await promisify(execFile)(process.execPath, [...program, "restore", file, `--data=${folder}`]);
@@ -320,8 +317,8 @@ test.serial("the newest release restores a backup that names members", async (t)
 });
 
 for (const older of ["hub", "shop"])
-  test.serial(`a star works while only its ${older} runs the newest release`, async (t) => {
-    const released = { program: await releasedProgram(t, NEWEST) };
+  test.serial(`a star works while only its ${older} runs 0.10.0`, async (t) => {
+    const released = { program: await releasedProgram(t, TENTH) };
     const { hubs, shop } = await openStar(t, 1, () => (older === "hub" ? released : {}));
     const shops = await start([await shop("shop1", older === "shop" ? released : {}), await shop("shop2")]);
     const nodes = [...hubs, ...shops];

@@ -38,6 +38,8 @@
  *   gaps.br           a folder of format 13, whose context has many gaps, and its backup; gaps.json has the data read from it
  *
  * Of 0.10.0 the program, its flags and responses are kept. Its folders have the formats of 0.9.0.
+ *
+ * Of 0.11.0 the same files are kept, and its formats are also those of 0.9.0.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -68,7 +70,10 @@ export const EIGHTH = "a51ea94";
 export const NINTH = "b69144e";
 
 /** 0.10.0. It proves that a collection has expired before it removes it, and relays between sites. */
-export const NEWEST = "feb5f43";
+export const TENTH = "feb5f43";
+
+/** 0.11.0. Its backups name the members, and a folder that starts under another name joins as a new member. */
+export const NEWEST = "41a290a";
 
 /** For a release without a recorded plain folder, the release that writes the same one. */
 const SAME_FOLDER_AS: Readonly<Record<string, string>> = {
@@ -76,6 +81,7 @@ const SAME_FOLDER_AS: Readonly<Record<string, string>> = {
   [SEVENTH]: SIXTH,
   [EIGHTH]: SIXTH,
   [NINTH]: SIXTH,
+  [TENTH]: SIXTH,
   [NEWEST]: SIXTH,
 };
 

@@ -6,16 +6,16 @@ import { freePorts } from "../support/ports.ts";
 import { NodeProcess, type ProcessOptions } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { NEWEST, releasedProgram } from "./releases.ts";
+import { releasedProgram, TENTH } from "./releases.ts";
 
 /** More than a scrub corrects without a rebuild. */
 const KEYS = 110_000;
 const PER_SCRIPT = 1_000;
 const FILL = `for i = 1, ${PER_SCRIPT} do redis.call("SET", ARGV[1] .. ":" .. i, "1", "EX", 90000) end`;
 
-longTest("a released folder with many TTLs starts under another name without damage, and the release then opens it too", async (t) => {
+longTest("a folder of 0.10.0 with many TTLs starts under another name without damage, and the release then opens it too", async (t) => {
   const folder = join(await temporaryFolder(t), "data");
-  const program = await releasedProgram(t, NEWEST);
+  const program = await releasedProgram(t, TENTH);
   const [port] = await freePorts(1);
   const start = (options: ProcessOptions) => new NodeProcess(t, port!, { folder, ...options }).start();
   const first = await start({ name: "old", program });

@@ -1,5 +1,5 @@
 /** An older release runs beside today's nodes only in the modes where its protocol differs from that of the next one. */
-import { EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, THIRD } from "./releases.ts";
+import { EIGHTH, FIFTH, FOURTH, NINTH, SEVENTH, SIXTH, TENTH, THIRD } from "./releases.ts";
 import { testRolling } from "./rolling.ts";
 
 // 0.3.0 has no zones, and its pushes can split a transaction. With agreed keys, all other keys replicate as in the default mode.
@@ -18,3 +18,5 @@ testRolling(SEVENTH, "voters");
 for (const mode of ["unpartitioned", "zones", "voters"] as const) testRolling(EIGHTH, mode);
 // 0.9.0 does not say whether its copy is whole, and cannot answer the sweep's question.
 for (const mode of ["unpartitioned", "zones"] as const) testRolling(NINTH, mode);
+// 0.10.0 sends no lower bound beside a time that is a guess.
+testRolling(TENTH, "unpartitioned");
