@@ -6,6 +6,7 @@ import { cpus, totalmem } from "node:os";
 
 const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>> = {
   cluster: () => import("./cluster/main.ts"),
+  clients: () => import("./clients/main.ts"),
   failover: () => import("./failover/main.ts"),
   queues: () => import("./queues/main.ts"),
   collections: () => import("./collections/main.ts"),
