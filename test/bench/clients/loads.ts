@@ -10,6 +10,7 @@ import { repeatFor, type Round, type Trial } from "./trial.ts";
 /** The messages or changes of one fan-out. */
 const BURST = 200;
 const KEYS = Array.from({ length: BURST }, (_, at) => `conf/${at}`);
+const CHANNELS_EACH = 10;
 const BLOCK_SECONDS = 2;
 const JOB_EVERY_MS = 10;
 export const BUSY_CLIENTS = 400;
@@ -74,7 +75,11 @@ function fanOut(readers: readonly { skip(amount: number): Promise<void> }[], amo
 
 async function subscribe(trial: Trial): Promise<void> {
   await trial.connect("CONFIG", "SET", "notify-keyspace-events", "KEA");
-  const clients = await trial.openMany((at) => trial.connect("SUBSCRIBE", `user:${at}`));
+  const clients = await trial.openMany(async (at) => {
+    const client = trial.dialer.redis();
+    await client.pipeline(Array.from({ length: CHANNELS_EACH }, (_, channel) => ["SUBSCRIBE", `user:${at}:${channel}`]));
+    return client;
+  });
   await trial.cpu("subscription or its end, with key events on", async () => {
     // Ending it keeps the number of channels the same in each round.
     for (const name of ["SUBSCRIBE", "UNSUBSCRIBE"]) await Promise.all(clients.map((client, at) => client.call(name, `room:${at}`)));
