@@ -37,6 +37,20 @@ test("waiting clients are served in order, before one that arrives with the push
   t.is(await replies[0], "[$q $m $1.5]");
 });
 
+test("waiting consumers of a group are served in order, before one that arrives with the records", async (t) => {
+  const node = await startTestNode(t);
+  const send = await connectLines(t, node.port);
+  await send("XGROUP CREATE s g $ MKSTREAM");
+  const read = (consumer: string): string => `XREADGROUP GROUP g ${consumer} COUNT 1 BLOCK 0 STREAMS s >`;
+  const { replies } = await block(t, node, ["a", "b"].map(read));
+  const lines = ["MULTI", "XADD s 1 f v", "XADD s 2 f v", "XADD s 3 f v", "EXEC", read("late")];
+  const late = (await Promise.all(lines.map(send))).at(-1);
+  t.deepEqual(
+    [...(await Promise.all(replies)), late],
+    [1, 2, 3].map((id) => `[[$s [[$${id}-0 [$f $v]]]]]`),
+  );
+});
+
 test("a push on another node wakes a client, in its own database only", async (t) => {
   const nodes = await startCluster(t, 2, { timeoutMs: 60_000 });
   const [popper, watcher, pusher] = await Promise.all([0, 0, 1].map((at) => connectLines(t, nodes[at]!.port)));
