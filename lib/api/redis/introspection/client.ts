@@ -1,6 +1,7 @@
 /** CLIENT: describes, names and closes the connections of this node. */
 import { MANY, NO_KEYS, optionName, parseInteger, syntaxError } from "../../commands/command.ts";
 import { CommandError, OK, type Reply } from "../../commands/reply.ts";
+import { takeTurns } from "../../commands/turns.ts";
 import type { Session, SessionCommand } from "../session-types.ts";
 
 type Filter = (client: Session) => boolean;
@@ -16,7 +17,7 @@ export const CLIENT: SessionCommand = {
   run,
 };
 
-function run(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
+function run(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply | Promise<Reply> {
   const word = optionName(subcommand);
   if (word === "ID") return session.id;
   if (word === "GETNAME") return session.name === "" ? null : session.name;
@@ -87,13 +88,14 @@ function typeFilter(arg: Buffer): Filter {
 }
 
 /** With only an address, as in Redis before 2.8, the reply is OK instead of a count. */
-function kill(session: Session, args: readonly Buffer[]): Reply {
+async function kill(session: Session, args: readonly Buffer[]): Promise<Reply> {
   session.checkWriter();
   const filters = args.length === 1 ? [killFilter("ADDR", args[0]!)] : killFilters(session, args);
   const victims = session.about.clients().filter((client) => filters.every((filter) => filter(client)));
   for (const victim of victims) {
     if (victim === session) victim.end();
     else victim.disconnect(`${session.address} has sent CLIENT KILL`);
+    await takeTurns();
   }
   if (args.length > 1) return victims.length;
   if (victims.length === 0) throw new CommandError("ERR No such client");
