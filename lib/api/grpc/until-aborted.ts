@@ -3,12 +3,14 @@ import { Code, ConnectError } from "@connectrpc/connect";
 
 /** Yields the items until the signal is aborted, then throws. */
 export async function* untilAborted<T>(items: AsyncIterable<T>, signal: AbortSignal): AsyncIterable<T> {
-  let stop: () => void = () => undefined;
-  const stopped = new Promise<undefined>((resolve) => (stop = () => resolve(undefined)));
+  let endWait = (): void => undefined;
+  const stop = (): void => endWait();
   signal.addEventListener("abort", stop);
   const iterator = items[Symbol.asyncIterator]();
   try {
     while (!signal.aborted) {
+      // A race with one promise for the whole stream would keep every item until the stream ends.
+      const stopped = new Promise<undefined>((resolve) => (endWait = () => resolve(undefined)));
       const next = await Promise.race([iterator.next(), stopped]);
       if (next === undefined) break;
       if (next.done === true) return;
