@@ -20,6 +20,14 @@ const IDLE_TIMEOUT_MS = 15_000;
 const PAUSE_MS = 250;
 const PAUSE_MS_MAX = 2_000;
 
+/** Varies by a half in both directions, so that the clients of a node that has died do not all return at the same moment. */
+export function backoffMs(failures: number): number {
+  return Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** failures) * (0.5 + Math.random());
+}
+
+/** No node knows this id, so it sends `reset`. A stream that broke before its first event may have missed changes too. */
+const UNKNOWN_ID = "unknown";
+
 /** Errors that a retry cannot fix. */
 const FINAL: ReadonlySet<string> = new Set(["invalid", "no-token", "not-allowed", "no-such-route", "too-large"]);
 
@@ -85,7 +93,7 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
     let lastId = after;
     const moveOn = createMover(nodes);
     try {
-      for (let current = await first; ; current = await reopen(open, lastId, controller.signal)) {
+      for (let current = await first; ; current = await reopen(open, lastId ?? UNKNOWN_ID, controller.signal)) {
         let isDelayed = false;
         stopWatchingConnectivity = watchConnectivity(nodes, current, (next) => setState(isDelayed ? "behind" : next));
         let reason: unknown;
@@ -164,13 +172,9 @@ export function changeOf({ event, data }: StreamEvent, codec: ValueCodec): Chang
     : { kind: event, key, token };
 }
 
-async function reopen(
-  open: (lastId: string | undefined) => Promise<Stream>,
-  lastId: string | undefined,
-  signal: AbortSignal,
-): Promise<Stream> {
-  for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(PAUSE_MS_MAX, pauseMs * 2)) {
-    await pause(pauseMs, signal);
+async function reopen(open: (lastId: string) => Promise<Stream>, lastId: string, signal: AbortSignal): Promise<Stream> {
+  for (let failures = 0; ; failures++) {
+    await pause(backoffMs(failures), signal);
     try {
       return await open(lastId);
     } catch (error) {

@@ -10,14 +10,11 @@ import { statusOf, type Nodes } from "../nodes.ts";
 import type { WatchCall } from "./shared-watch.ts";
 import { onAbort, pause } from "../signals.ts";
 import type { Calls, Change, LiveWatch, Mirror, MirrorOptions, WatchState } from "../types.ts";
-import { isFinal } from "../watch.ts";
+import { backoffMs, isFinal } from "../watch.ts";
 
 type ReadCalls = Pick<Calls<Record<string, unknown>>, "read"> & { readonly watch: WatchCall };
 
 const KEYS_MAX = 100_000;
-
-/** Delay before retrying a failed load. */
-const RETRY_MS = 500;
 
 export function createMirror(nodes: Nodes, store: ReadCalls): (options?: MirrorOptions) => Mirror<unknown> {
   return (options = {}) => new LiveMap(nodes, store, options);
@@ -142,10 +139,10 @@ class LiveMap implements Mirror<unknown> {
   /** Returns false if a newer load has superseded this one. */
   async #fill(): Promise<boolean> {
     const filling = this.#contents.fill();
-    while (filling.isCurrent()) {
+    for (let failures = 0; filling.isCurrent(); failures++) {
       const isFilled = await this.#list(filling).catch(catchTransient);
       if (isFilled !== FAILED) return isFilled;
-      await pause(RETRY_MS, this.#closing.signal);
+      await pause(backoffMs(failures), this.#closing.signal);
     }
     return false;
   }

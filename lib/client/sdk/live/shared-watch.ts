@@ -11,7 +11,7 @@ import type { Nodes } from "../nodes.ts";
 import { onAbort, pause } from "../signals.ts";
 import type { LiveWatch, LiveWatchOptions, WatchState } from "../types.ts";
 import { encodeText } from "../value.ts";
-import { createWatch, followEvents, isFinal, type EventFollower, type StreamEvent } from "../watch.ts";
+import { backoffMs, createWatch, followEvents, isFinal, type EventFollower, type StreamEvent } from "../watch.ts";
 import { Subscription } from "./subscription.ts";
 
 export type WatchCall = (options?: LiveWatchOptions) => LiveWatch<unknown>;
@@ -21,8 +21,6 @@ const OWN_STREAMS_MAX = isBrowser() ? 0 : 4;
 
 /** Proxies limit a URL to about 8 kB. With more prefixes, the stream asks for their common start. */
 const PREFIXES_CHARS_MAX = 6_000;
-
-const RETRY_MS = 500;
 
 /** The first watches get a stream of their own, and the others share one. */
 export function createSharingWatch(nodes: Nodes): WatchCall {
@@ -66,6 +64,8 @@ class SharedStream {
   #stream: Stream | undefined;
   /** The next stream continues after this event. */
   #lastEventId: string | undefined;
+  /** Since the last event. */
+  #failures = 0;
   #isRunning = false;
   /** A node of 0.6.0 or older takes only one prefix. */
   #takesPrefixes = true;
@@ -142,6 +142,7 @@ class SharedStream {
     for await (const event of events) {
       if (!isCurrent()) return;
       this.#lastEventId = event.id;
+      this.#failures = 0;
       this.#deliver(event, events);
     }
   }
@@ -176,7 +177,7 @@ class SharedStream {
       if (watch.isOpen && !isFinal(error)) watch.setState("reconnecting", watch.node);
       else watch.fail(error);
     }
-    await pause(RETRY_MS, this.#idle.signal).catch(() => undefined);
+    await pause(backoffMs(this.#failures++), this.#idle.signal).catch(() => undefined);
   }
 }
 
