@@ -14,6 +14,9 @@ const PURE = [
   ...["repair", "push", "membership", "expiry", "primary", "replica", "ring", "node", "kv"].map((name) => `cluster/${name}`),
 ];
 
+/** All protocols share the event loop through these. */
+const PACING = ["lib/runtime/turns.ts", "lib/runtime/fan-out.ts"];
+
 /**
  * A layer is a folder or file of lib/, or cmd. Besides its own files it may import:
  * - `from`: these layers, or single files;
@@ -49,15 +52,15 @@ const layers = {
   "net/auth": { from: ["core", "lib/storage/atomic-file.ts", "lib/storage/fsync.ts", "lib/storage/make-folders.ts"], node: true },
   "net/transport": { from: ["core", "net/auth"], node: true },
   "net/http": { from: ["core"] },
-  "net/listener": { from: ["core", "net/auth", "net/http"], node: true },
+  "net/listener": { from: ["core", "net/auth", "net/http", ...PACING], node: true },
   "net/mqtt": {
     from: ["core", "net/auth", "lib/net/http/frame-budget.ts", "lib/runtime/install-command.ts", "lib/storage/atomic-file.ts"],
     node: true,
   },
-  "api/http": { from: ["core", "api/commands", "net/auth", "net/http", "net/listener"], node: true },
-  "api/commands": { from: ["core", "lib/runtime/install-command.ts"], node: true },
-  "api/redis": { from: ["core", "api/commands", "lib/net/auth/loopback.ts"], node: true },
-  "api/grpc": { from: ["core", "api/http", "api/commands", "net/http", "net/listener"], node: true },
+  "api/http": { from: ["core", "api/commands", "net/auth", "net/http", "net/listener", ...PACING], node: true },
+  "api/commands": { from: ["core", "lib/runtime/install-command.ts", ...PACING], node: true },
+  "api/redis": { from: ["core", "api/commands", "lib/net/auth/loopback.ts", ...PACING], typesFrom: ["net/listener"], node: true },
+  "api/grpc": { from: ["core", "api/http", "api/commands", "net/http", "net/listener", ...PACING], node: true },
   // Also runs in browsers, except for client.ts and its imports (test/client/sdk/graph.test.ts).
   "client/sdk": {
     from: [

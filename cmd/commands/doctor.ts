@@ -256,6 +256,8 @@ export interface Row extends Pick<AccessProbe, "reads" | "writes"> {
   /** The expiry date. */
   readonly certificateUntil: string | undefined;
   readonly diskFreeBytes: number | undefined;
+  readonly redisClients: number | undefined;
+  readonly watches: number | undefined;
   /** Equal on nodes that have the same data. */
   readonly hash: string | undefined;
 }
@@ -274,6 +276,8 @@ function rowsOf({ cluster, access }: Examination): Row[] {
       writes,
       certificateUntil: until,
       diskFreeBytes: status?.disk?.freeBytes,
+      redisClients: status?.redisClients?.open,
+      watches: status?.watches?.open,
       hash: status?.hash,
     };
   });
@@ -309,6 +313,8 @@ function render(examination: Examination, findings: readonly Finding[], output: 
   const [first = "", ...others] = table([heading, ...rows]);
   const lines = [...wrap(printable(verdictOf(examination.cluster)), width), "", paint("bold", first), ...others];
   lines.push("", ...wrap("Reading and writing were tested without an access token, from this machine.", width));
+  const sum = (kind: "redisClients" | "watches"): number => rowsOf(examination).reduce((all, row) => all + (row[kind] ?? 0), 0);
+  lines.push(`Redis clients: ${sum("redisClients")}. Watches: ${sum("watches")}.`);
   lines.push(...agreementLines(groupOf(examination.cluster), paint), "");
   if (findings.length === 0) lines.push(paint("green", "No problems found."));
   for (const { what, text, isBad } of [...findings, ...suggestVoters(examination.cluster)]) {

@@ -54,7 +54,12 @@ export async function createNodeAt(frozenMs: number | undefined, given: EmbedOpt
   const ownMachineOnly = options.clusterKeyFile === undefined && options.insecure !== true;
   const access = openAccess(options);
   const { pathname, hostname } = new URL(address);
-  const mounted = createMounted({ path: pathname.replace(/\/$/, ""), ownMachineOnly, names: new Set([hostname]) });
+  const mounted = createMounted({
+    path: pathname.replace(/\/$/, ""),
+    ownMachineOnly,
+    names: new Set([hostname]),
+    clientsMax: options.clientsMax,
+  });
   const server = { ...mounted, port: 0, url: address, renew: () => undefined };
   const { port: _port, url: _url, ...node } = await startOn({ server, access, peers, address, frozenMs }, options);
   return { ...node, app: mounted.app, listener: mounted.listener, fetch: (request) => mounted.fetch(request) };

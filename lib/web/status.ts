@@ -1,6 +1,15 @@
 /** The parts of a node's status response that the page uses. See "Status" in examples/manual/monitoring.md. */
 import type { PeerFacts } from "../core/interface/status.ts";
 import type { Stranger, VoterStatus } from "../core/interface/voters.ts";
+
+export interface SlotsReport {
+  readonly open: number;
+  readonly max: number;
+  /** Since the start. */
+  readonly refused?: number;
+  readonly refusedAgoMs?: number;
+}
+
 export interface NodeReport {
   /** Only on a partitioned node. */
   readonly partitions?: PartitionsReport;
@@ -13,7 +22,10 @@ export interface NodeReport {
   readonly keys: number;
   /** In a ring, `keys` counts the whole cluster. */
   readonly keysHere?: number;
-  readonly redisClients?: { readonly open: number; readonly max: number };
+  readonly redisClients?: SlotsReport;
+  readonly httpConnections?: SlotsReport;
+  readonly http2Requests?: SlotsReport;
+  readonly watches?: SlotsReport;
   /** The number of values. It exceeds `keys` if some keys have siblings. */
   readonly count: number;
   readonly uptimeMs: number;

@@ -1,6 +1,7 @@
 /** With a low open-file limit, the node rejects excess connections, logs how to raise the limit, and keeps running. */
 import { connect } from "node:net";
 import test from "ava";
+import { Capacity } from "../../lib/net/listener/capacity.ts";
 import { watchOpenFiles } from "../../lib/net/listener/open-files.ts";
 import { testOnLinux } from "../support/linux.ts";
 import { freePort } from "../support/ports.ts";
@@ -12,20 +13,22 @@ test("the connection limit reserves descriptors for files and peers; the warning
   const warnings: string[] = [];
   let nowMs = 0;
   const create = (openFilesMax: number) => {
-    const descriptors = watchOpenFiles({ connectionsWanted: 2_000, openFilesMax, warn: (text) => warnings.push(text), nowMs: () => nowMs });
+    const capacity = new Capacity(10_000, openFilesMax);
+    capacity.warn = (text) => warnings.push(text);
+    const descriptors = watchOpenFiles(capacity, () => nowMs);
     t.teardown(() => descriptors.stop());
     return descriptors;
   };
   t.deepEqual(
-    [64, 1_024, 4_096, Infinity].map((max) => create(max).connectionsMax),
-    [32, 896, 2_000, 2_000],
+    [64, 1_024, 4_096, Infinity].map((max) => new Capacity(10_000, max).connectionsMax),
+    [32, 928, 4_000, 30_000],
   );
-  create(4_096).onDropped();
+  create(32_768).onDropped();
   t.deepEqual(warnings, [], "no warning when the node's own limit is reached");
   const low = create(64);
   for (let i = 0; i < 3; i++) low.onDropped();
   t.is(warnings.length, 1);
-  t.regex(warnings[0]!, /limit of 64 open files allows only 32 connections; .*ulimit -n 4096.*LimitNOFILE=4096/);
+  t.regex(warnings[0]!, /limit of 64 open files allows only 32 connections; .*ulimit -n 32768.*LimitNOFILE=32768/);
   nowMs = 60_000;
   low.onError(Object.assign(new Error("accept EMFILE"), { code: "EMFILE" }));
   nowMs = 120_000;

@@ -27,7 +27,7 @@ import { parseKeyPattern, type KeyPattern } from "./key-patterns.ts";
 import { OK, CommandError, sizeOfReply, Status, type Reply } from "./reply.ts";
 import { changeKey } from "./transactions/atomic.ts";
 import { readInTurns } from "./transactions/long-read.ts";
-import { nextTurn } from "./turns.ts";
+import { nextTurn } from "../../runtime/turns.ts";
 import { ALL_DATABASES, keyOf } from "./values.ts";
 
 export const KEY_COMMANDS: readonly Command[] = [

@@ -4,7 +4,7 @@ import type { KvValue } from "../../core/interface/kv.ts";
 import { ONE_KEY, TWO_KEYS, syntaxError, optionName, type Command, type CommandContext } from "./command.ts";
 import { clientKey, parseDatabase, storedKey } from "./databases.ts";
 import { OK, CommandError } from "./reply.ts";
-import { inTurns } from "./turns.ts";
+import { inTurns } from "../../runtime/turns.ts";
 import { keyOf } from "./values.ts";
 
 export const MULTI_KEY_COMMANDS: readonly Command[] = [

@@ -30,7 +30,7 @@ import { runForwarded } from "./routing/receive.ts";
 import { createCommandRouting } from "./routing/routed-commands.ts";
 import { Scripts } from "./scripting/scripts.ts";
 import { WatchNotes } from "./transactions/watch-notes.ts";
-import { isTurnOver, nextTurn, takeTurns } from "./turns.ts";
+import { isTurnOver, nextTurn, takeTurns } from "../../runtime/turns.ts";
 import { createValues } from "./values.ts";
 
 export interface RunnerDeps extends Pick<CommandContext, "onBulkDeletion"> {

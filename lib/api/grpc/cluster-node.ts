@@ -2,7 +2,7 @@
 import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { Pairs, CommandError, LargeInteger, MultiReply, sizeOfReply, Status, type Reply } from "../commands/reply.ts";
 import type { CommandRunner } from "../commands/runner.ts";
-import { isTurnOver, nextTurn } from "../commands/turns.ts";
+import { isTurnOver, nextTurn } from "../../runtime/turns.ts";
 import type { GrpcDeps } from "./deps.ts";
 import type { ClusterNode, CommandRequest } from "./generated/clusterpb_pb.ts";
 import { CALLER, type Caller } from "./caller.ts";

@@ -57,10 +57,9 @@ export function createGrpcEndpoint(deps: GrpcDeps): GrpcEndpoint {
   };
   return {
     counts,
-    handle(incoming, outgoing, isOverloaded) {
+    handle(incoming, outgoing, refuse) {
       outgoing.stream.once("close", () => count(pathOf(incoming), outgoing));
-      if (isOverloaded && pathOf(incoming) !== HEALTH_CHECK)
-        return rejectGrpcCall(outgoing, GRPC_CODES.unavailable, "too many requests; try again");
+      if (refuse !== undefined && pathOf(incoming) !== HEALTH_CHECK) return rejectGrpcCall(outgoing, GRPC_CODES.unavailable, refuse());
       if ((incoming.headers["grpc-encoding"] ?? "identity") !== "identity") {
         outgoing.setHeader("grpc-accept-encoding", "identity");
         return rejectGrpcCall(outgoing, GRPC_CODES.unimplemented, "compression is not supported: the only encoding is identity");

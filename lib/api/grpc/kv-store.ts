@@ -7,7 +7,7 @@ import type { Put } from "../../core/interface/operation.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import { validateJson } from "../../core/json/json.ts";
 import { sizeOfReply } from "../commands/reply.ts";
-import { isTurnOver, nextTurn } from "../commands/turns.ts";
+import { isTurnOver, nextTurn } from "../../runtime/turns.ts";
 import { bytesOf } from "../commands/values.ts";
 import type { GrpcDeps } from "./deps.ts";
 import type { KvStore } from "./generated/kvstore_pb.ts";

@@ -2,18 +2,22 @@
 import { isSigned } from "../../net/auth/signature.ts";
 import { turnOf } from "../../net/listener/pipelining.ts";
 import type { Bindings } from "../../net/listener/app.ts";
+import { TurnQueue } from "../../runtime/turns.ts";
 import type { Middleware } from "./exchange/context.ts";
-import { HttpError } from "../../net/http/errors.ts";
+import { CLOSE, HttpError, RETRY } from "../../net/http/errors.ts";
 import { errorResponse } from "./exchange/response.ts";
 import { onlyWrites, type Route, type RouteMatch } from "./routes.ts";
+
+/** One poll can deliver a request from every connection, and Node would handle all of them first. */
+const requests = new TurnQueue({ startsPromises: false });
 
 /** No middleware before this one may await anything: pipelined requests must reach it in the order in which they arrived. */
 export function admit(match: RouteMatch): Middleware {
   const isUrgent = match.route?.urgent === true;
   return async (c, next) => {
-    const { incoming, outgoing } = c.env;
-    const load = isUrgent ? undefined : c.env.load;
-    if (load?.error !== undefined) return errorResponse(c, load.error);
+    const { incoming, outgoing, refuse, port, isInProcess } = c.env;
+    const isForClients = !isUrgent && match.route?.who !== "peer" && port?.serves !== "peers";
+    if (refuse !== undefined && isForClients) return errorResponse(c, new HttpError(503, refuse(), { headers: { ...RETRY, ...CLOSE } }));
     const wrongPort = checkPort(match.route, c.env);
     if (wrongPort !== undefined) return errorResponse(c, new HttpError(403, wrongPort));
     const { socket } = incoming;
@@ -22,7 +26,7 @@ export function admit(match: RouteMatch): Middleware {
       await turn;
       if (socket.destroyed) return errorResponse(c, new HttpError(400, "the connection closed before the request started"));
     }
-    return load === undefined ? next() : new Promise<void>((resolve) => load.enqueue(() => resolve(next())));
+    return isUrgent || isInProcess === true ? next() : new Promise<void>((resolve) => requests.run(() => resolve(next())));
   };
 }
 

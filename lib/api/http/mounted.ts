@@ -8,6 +8,7 @@ import { Hono } from "hono";
 import { THIS_PROCESS } from "../../core/interface/requester.ts";
 import { nonLocalReason } from "../../net/auth/own-machine.ts";
 import { handleRequest } from "../../net/listener/adapter.ts";
+import { Capacity } from "../../net/listener/capacity.ts";
 import { Meter } from "../../net/listener/meter.ts";
 import type { Bindings, FetchApp } from "../../net/listener/app.ts";
 import { RETRY } from "../../net/http/errors.ts";
@@ -17,6 +18,8 @@ import { isBodyConsumed, rebuildRequest } from "./exchange/parsed-body.ts";
 export interface Mounted {
   readonly meter: Meter;
   readonly oldRequests: OldRequests;
+  /** Only its limit on watches applies. */
+  readonly capacity: Capacity;
   /** Always 0: the connections belong to the program's server. */
   readonly connections: number;
   /** To be mounted in the program's own app: `app.route("/kv", node.app)`. */
@@ -40,9 +43,10 @@ export interface MountedOptions {
   readonly ownMachineOnly: boolean;
   /** Host names of this machine, besides localhost. */
   readonly names: ReadonlySet<string>;
+  readonly clientsMax?: number | undefined;
 }
 
-export function createMounted({ path, ownMachineOnly, names }: MountedOptions): Mounted {
+export function createMounted({ path, ownMachineOnly, names, clientsMax }: MountedOptions): Mounted {
   let app: FetchApp | undefined;
   let isClosed = false;
   let inFlight = 0;
@@ -83,6 +87,7 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
   return {
     meter,
     oldRequests,
+    capacity: new Capacity(clientsMax),
     connections: 0,
     app: new Hono<{ Bindings: Partial<Bindings> }>().all("*", ({ req, env: { incoming, outgoing } = {} }) =>
       incoming === undefined || outgoing === undefined ? jsonError(500, NO_BINDINGS) : fetch(req.raw, bind(incoming, outgoing)),

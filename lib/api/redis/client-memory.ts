@@ -3,6 +3,7 @@
  * disconnected, so a client that does not read cannot get the commands of others refused.
  */
 import { UNREAD_BYTES_MAX } from "../../core/interface/reply-budget.ts";
+import { unreadMessageBytes } from "../../runtime/fan-out.ts";
 import { CommandError } from "../commands/reply.ts";
 
 /** For the commands in one MULTI, and the keys that it watches. */
@@ -17,6 +18,7 @@ export const TRANSACTION_TOO_LARGE = new CommandError(
     `at least ${QUEUED_BYTES_MIN} for each command: split it, or send a pipeline without MULTI`,
 );
 
+/** It includes the messages in inboxes, which have a lower bound of their own. */
 const TOTAL_BYTES_MAX = UNREAD_BYTES_MAX + TRANSACTION_BYTES_MAX;
 
 /** Beyond this, a client that sends faster than its commands run is slowed down. */
@@ -44,11 +46,19 @@ export class ClientMemory {
     if (bytes < COUNTED_BYTES_MIN) return;
     this.#held.set(client, bytes);
     this.#total += bytes;
-    while (this.#total > TOTAL_BYTES_MAX) {
-      const [largest, held] = [...this.#held].reduce((a, b) => (b[1] > a[1] ? b : a));
-      this.#forget(largest);
-      largest.evict(`all clients hold more than ${TOTAL_BYTES_MAX} bytes of commands and unread replies, and it holds ${held}`);
+    if (this.#total + unreadMessageBytes() > TOTAL_BYTES_MAX) this.#evictLargest();
+  }
+
+  /** Frees a little more than it must, so that the next replies need no sorting again. */
+  #evictLargest(): void {
+    const evicted: [Client, number][] = [];
+    for (const [client, held] of [...this.#held].sort((a, b) => b[1] - a[1])) {
+      if (this.#total + unreadMessageBytes() <= 0.97 * TOTAL_BYTES_MAX) break;
+      this.#forget(client);
+      evicted.push([client, held]);
     }
+    for (const [client, held] of evicted)
+      client.evict(`all clients hold more than ${TOTAL_BYTES_MAX} bytes of commands and unread replies, and it holds ${held}`);
   }
 
   #forget(client: Client): void {

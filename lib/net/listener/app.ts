@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Requester } from "../../core/interface/requester.ts";
 import type { Envelope } from "../../core/wire/stream.ts";
-import type { HttpError } from "../http/errors.ts";
+import type { Refuse } from "./capacity.ts";
 import type { Pausable } from "./deadlines.ts";
 import type { Routed } from "./meter.ts";
 import type { Pipelined } from "./pipelining.ts";
@@ -16,8 +16,8 @@ export interface Bindings {
   readonly mount?: { readonly path: string; readonly url: string };
   /** The request comes from `node.fetch`, not from a socket. */
   readonly isInProcess?: boolean;
-  /** Set when the node has its own listener. */
-  readonly load?: ListenerLoad;
+  /** Set if the listener is over its limits. */
+  readonly refuse?: Refuse | undefined;
   /** Set for the request that opens a peer's lasting connection. Without a call, the connection is refused. */
   readonly acceptStream?: (handler: StreamHandler) => void;
   /** Set when peers and clients use separate ports. */
@@ -26,13 +26,6 @@ export interface Bindings {
 
 /** Answers one request of such a connection. A rejection closes the connection. */
 export type StreamHandler = (request: Envelope) => Promise<Omit<Envelope, "number">>;
-
-export interface ListenerLoad {
-  /** The 503 to send when the listener is over its limits. */
-  readonly error: HttpError | undefined;
-  /** Runs the work now, or in a later turn of the event loop when many requests are waiting. */
-  readonly enqueue: (work: () => void) => void;
-}
 
 /** What a server needs of a Hono app. */
 export interface FetchApp {

@@ -21,7 +21,7 @@ import type { EventCounters } from "./counters.ts";
 
 export interface MetricsDeps {
   readonly version: string;
-  readonly server: Pick<HttpServer, "meter" | "connections">;
+  readonly server: Pick<HttpServer, "meter" | "connections" | "capacity">;
   readonly node: Node;
   readonly stores: Pick<KvStores, "all">;
   readonly clock: Clock;
@@ -33,7 +33,7 @@ export interface MetricsDeps {
   readonly certificateUntilMs: () => number | undefined;
   readonly renewalFault: () => RenewalFault | undefined;
   readonly grpc: Pick<GrpcEndpoint, "counts">;
-  readonly redis: Pick<RedisServer, "connections" | "counts">;
+  readonly redis: Pick<RedisServer, "counts">;
   /** The metrics of the node's parts. */
   readonly families: readonly Family[];
   /** Undefined if no broker is configured. */
@@ -50,6 +50,7 @@ export function createNodeMetrics(deps: MetricsDeps): NodeMetrics {
   const lag = createLoopLag();
   const families = [
     ...httpMetrics(deps),
+    ...clientMetrics(deps),
     ...redisMetrics(deps),
     ...grpcMetrics(deps),
     ...brokerMetrics(deps),
@@ -109,7 +110,19 @@ function httpMetrics({ server: { meter }, server, counters }: MetricsDeps): Fami
   ];
 }
 
-function redisMetrics({ redis }: MetricsDeps): Family[] {
+function clientMetrics({ server }: MetricsDeps): Family[] {
+  const byKind = (kind: "gauge" | "counter", name: string, help: string, field: "open" | "max" | "refused"): Family => ({
+    ...{ kind, name, help, labels: ["limit"] },
+    read: () => Object.entries(server.capacity.view()).map(([limit, view]) => ({ labels: { limit }, value: view[field] })),
+  });
+  return [
+    byKind("gauge", "concord_clients", "Open Redis clients, HTTP connections, HTTP/2 requests and watches.", "open"),
+    byKind("gauge", "concord_clients_max", "Their limits, which follow from --max-clients and the open-file limit.", "max"),
+    byKind("counter", "concord_clients_refused_total", "Clients that were refused at these limits.", "refused"),
+  ];
+}
+
+function redisMetrics({ redis, server }: MetricsDeps): Family[] {
   return [
     {
       kind: "counter",
@@ -119,7 +132,7 @@ function redisMetrics({ redis }: MetricsDeps): Family[] {
       read: () => (["read", "write", "other"] as const).map((kind) => ({ labels: { kind }, value: redis.counts[kind] })),
     },
     counter("concord_redis_refused_total", "Redis commands that returned an error.", () => redis.counts.refused),
-    gauge("concord_redis_connections", "Open Redis protocol connections.", () => redis.connections),
+    gauge("concord_redis_connections", "Open Redis protocol connections.", () => server.capacity.slots.redisClients.open),
   ];
 }
 

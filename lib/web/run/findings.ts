@@ -1,5 +1,5 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
-import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
+import { nameOf, type Cluster, type ClusterNode, type NodeReport, type SlotsReport } from "../status.ts";
 import { clockTime, count, duration, listed, plural, sentence, size, keyText } from "../format.ts";
 import type { Finding } from "./finding.ts";
 import { layoutFindings } from "./layout-findings.ts";
@@ -90,11 +90,25 @@ function remedyFor(why: string | undefined): string {
   return why === "connection refused" ? "Start it again. " : "Check that it is running and reachable. ";
 }
 
-function slotFindings(name: string, { redisClients }: NodeReport): Finding[] {
-  if (redisClients === undefined || redisClients.open < 0.8 * redisClients.max) return [];
-  const { open, max } = redisClients;
-  const text = "At the limit it refuses new ones. CLIENT LIST shows who they are. Use smaller pools, or spread the clients over the nodes.";
-  return [{ what: `${name} has ${open} of at most ${max} Redis clients`, isBad: open >= max, text }];
+function slotFindings(name: string, status: NodeReport): Finding[] {
+  const remedy = "Raise --max-clients and the open-file limit, or spread the clients over the nodes.";
+  return [
+    ...slotFinding(name, "Redis clients", status.redisClients, `CLIENT LIST shows who they are. Use smaller pools. ${remedy}`),
+    ...slotFinding(name, "HTTP connections", status.httpConnections, remedy),
+    ...slotFinding(name, "HTTP/2 requests", status.http2Requests, remedy),
+    ...slotFinding(name, "watches", status.watches, remedy),
+  ];
+}
+
+function slotFinding(name: string, kind: string, slots: SlotsReport | undefined, remedy: string): Finding[] {
+  if (slots === undefined) return [];
+  const { open, max, refused = 0, refusedAgoMs = Infinity } = slots;
+  const hasRefused = refusedAgoMs < DAY_MS / 24;
+  if (open < 0.8 * max && !hasRefused) return [];
+  const text = hasRefused
+    ? `It has refused ${count(refused)} since its start, the last one ${duration(refusedAgoMs)} ago.`
+    : "At the limit it refuses new ones.";
+  return [{ what: `${name} has ${open} of at most ${max} ${kind}`, isBad: open >= max, text: `${text} ${remedy}` }];
 }
 
 function diskFindings(name: string, { disk, uptimeMs }: NodeReport): Finding[] {

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { connect, type ClientHttp2Stream } from "node:http2";
 import { credentials, status, type ServiceError } from "@grpc/grpc-js";
 import test, { type ExecutionContext } from "ava";
+import { Capacity } from "../../../lib/net/listener/capacity.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import type { LocalKv } from "../../../lib/core/interface/operation.ts";
@@ -212,7 +213,7 @@ test("health, reflection, unknown methods and call metrics", async (t) => {
 
 test("calls over the limit get UNAVAILABLE, but health checks are still served", async (t) => {
   const { kv } = await startTestNode(t);
-  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax: 1 });
+  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, capacity: new Capacity(1) });
   t.teardown(() => server.close(0));
   const commands = createCommandRunner({ kv: kv as LocalKv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   const gate = { isOpen: true, opened: Promise.resolve() };

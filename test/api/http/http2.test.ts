@@ -5,6 +5,7 @@ import { connect as connectHttp2Session, constants } from "node:http2";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
+import { Capacity } from "../../../lib/net/listener/capacity.ts";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
 import { json, respond } from "../../../lib/api/http/exchange/response.ts";
 import { send, type TestRequestOptions } from "../../support/http.ts";
@@ -120,8 +121,8 @@ test.serial("oversized headers and a reset flood affect only the client that sen
   t.is((await good.request("GET", "/ping")).status, 200);
 });
 
-async function serve(t: ExecutionContext, hang: Promise<void>, servedMax = 3): Promise<HttpServer> {
-  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax, connectionsMax: 20 });
+async function serve(t: ExecutionContext, hang: Promise<void>, clientsMax = 3): Promise<HttpServer> {
+  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, capacity: new Capacity(clientsMax) });
   t.teardown(() => server.close(0));
   const large = Buffer.alloc(1_000_000);
   server.serve(

@@ -3,11 +3,10 @@ import { Agent, createServer, request, type IncomingMessage } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { once } from "node:events";
 import { text as textOf } from "node:stream/consumers";
-import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
+import { Capacity } from "../../../lib/net/listener/capacity.ts";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
 import { json } from "../../../lib/api/http/exchange/response.ts";
-import { createSlices } from "../../../lib/net/listener/overload.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { createNode } from "../../../lib/server/embedded.ts";
@@ -156,7 +155,7 @@ interface Crowded {
 
 /** A server that serves three connections and accepts six. GET /hang waits; any other request gets its path as the response. */
 async function startCrowded(t: ExecutionContext): Promise<Crowded> {
-  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax: 3, connectionsMax: 6 });
+  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, capacity: new Capacity(3, 12) });
   t.teardown(() => server.close(0));
   let release: () => void = () => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
@@ -170,7 +169,7 @@ test("connections over the limit get 503, a ping is still served, and the server
   await until("three are served", () => server.connections >= 3);
   const late = await send(server.url, "GET", "/quick");
   t.deepEqual([late.status, late.headers["retry-after"], late.headers.connection], [503, "1", "close"]);
-  t.regex(late.json.error, /too many connections/);
+  t.regex(late.json.error, /limit of 3 HTTP connections .*--max-clients/);
   const lateToo = await send(server.url, "GET", "/v1/kv/k");
   t.deepEqual([lateToo.status, lateToo.headers["content-type"], lateToo.json.status], [503, "application/problem+json", 503]);
   t.is((await send(server.url, "GET", "/ping")).text, "/ping");
@@ -215,44 +214,6 @@ test("connections over the hard limit are dropped and counted", async (t) => {
   for (let i = 0; i < 9; i++) await open();
   await until("three are closed", () => server.meter.droppedConnections >= 3);
   t.true(...compared(server.connections, "<=", 6));
-});
-
-test("slices: all items are handled in order, and the event loop runs in between", async (t) => {
-  const handled: number[] = [];
-  let rounds = 0;
-  const slices = createSlices<number>((item) => {
-    handled.push(item);
-    for (const endMs = performance.now() + 1; performance.now() < endMs;);
-  });
-  for (let i = 0; i < 20; i++) slices.take(i);
-  slices.hurry();
-  const count = (): void => {
-    rounds++;
-    if (slices.waiting > 0) setImmediate(count);
-  };
-  setImmediate(count);
-  t.true(slices.waiting >= 16, `${slices.waiting} of 20 wait`);
-  while (slices.waiting > 0) await sleep(1);
-  t.deepEqual(
-    handled,
-    Array.from({ length: 20 }, (_, i) => i),
-  );
-  t.true(rounds >= 5, `${rounds} rounds`);
-});
-
-test("slices: a new connection shortens only the slice of its own iteration", async (t) => {
-  const handled: number[] = [];
-  const slices = createSlices<number>((item) => void handled.push(item));
-  const round = () => new Promise<void>((resolve) => setImmediate(resolve));
-  slices.hurry();
-  for (let i = 0; i < 3; i++) slices.take(i);
-  t.deepEqual(handled, []);
-  await round();
-  t.deepEqual(handled, [0]);
-  await round();
-  t.deepEqual(handled, [0, 1, 2]);
-  slices.take(3);
-  t.deepEqual(handled, [0, 1, 2, 3]);
 });
 
 test("pipelined large responses arrive whole, leave the memory budget to others, and end when the client disconnects", async (t) => {

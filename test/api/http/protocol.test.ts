@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { json } from "../../../lib/api/http/exchange/response.ts";
+import { Capacity } from "../../../lib/net/listener/capacity.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { send, sendRaw, untilHeadersTimeOut } from "../../support/http.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
@@ -86,7 +87,7 @@ test("a Redis client may stay silent for longer than an idle HTTP connection", a
 });
 
 test("silent connections do not lock other clients out, and do not delay a shutdown", async (t) => {
-  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax: 3, connectionsMax: 6 });
+  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, capacity: new Capacity(3, 12) });
   server.serve(appResponding((c) => json(c, c.req.path)));
   const silent: Socket[] = [];
   for (let i = 0; i < 10; i++) {

@@ -71,7 +71,8 @@ test("pages are joined into one map, set or list of pairs, and a reply that cann
   for (const protocol of [2, 3] as const) {
     const socket = new PassThrough();
     const failed = new CommandError("ERR failed");
-    const output = new Output(socket as unknown as Socket, { onGrowth: () => undefined, onError: () => failed });
+    const ignored = { onGrowth: () => undefined, onProgress: () => undefined, onOverflow: () => undefined };
+    const output = new Output(socket as unknown as Socket, { ...ignored, onError: () => failed });
     output.protocol = protocol;
     const shapes: ((names: string[]) => Reply)[] = [
       (names) => new Map(names.map((name) => [name, "value"])),

@@ -6,7 +6,7 @@ import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { NULL_ARRAY, Status } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner, type CommandRunner } from "../../../lib/api/commands/runner.ts";
 import { Transaction } from "../../../lib/api/commands/transactions/transaction.ts";
-import { TURN } from "../../../lib/api/commands/turns.ts";
+import { TURN } from "../../../lib/runtime/turns.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { STEP } from "../../../lib/core/steps.ts";

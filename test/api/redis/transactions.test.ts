@@ -8,6 +8,7 @@ import { NULL_ARRAY, type Reply } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import { Transaction } from "../../../lib/api/commands/transactions/transaction.ts";
+import { waitFor } from "../../support/wait.ts";
 import { ClientMemory } from "../../../lib/api/redis/client-memory.ts";
 import { Connection } from "../../../lib/api/redis/connection.ts";
 import { Statistics } from "../../../lib/api/redis/statistics.ts";
@@ -222,7 +223,6 @@ function connectionTo(store: CommandContext, counts = { read: 0, write: 0, other
   return new Connection(1, new PassThrough() as unknown as Socket, {
     ...deps,
     memory: new ClientMemory(),
-    afterInput: queueMicrotask,
     clientOf: () => store.client,
   });
 }
@@ -252,7 +252,7 @@ test("a pipelined write does not overtake one that a reservation delays", async 
     await flushMicrotasks();
     return run(draft, "SET out 1");
   });
-  await flushMicrotasks();
+  await waitFor("both writes", () => written.length >= 4);
   t.deepEqual(written, ["data", "out", "data", "ready"]);
 });
 

@@ -14,7 +14,7 @@ import { Status } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { Scripts } from "../../../lib/api/commands/scripting/scripts.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
-import { nextTurn } from "../../../lib/api/commands/turns.ts";
+import { nextTurn } from "../../../lib/runtime/turns.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { startTestNode, until } from "../../support/nodes.ts";

@@ -1,5 +1,5 @@
 /** The comparisons with Redis again, while each script gives up its turn before every command and after every member. */
-import { TURN } from "../../../lib/api/commands/turns.ts";
+import { TURN } from "../../../lib/runtime/turns.ts";
 import { STEP } from "../../../lib/core/steps.ts";
 import "./compatibility.test.ts";
 

@@ -6,7 +6,7 @@ import { CollectionView, sourceIn, takeInSteps } from "../../../core/collections
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, type ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { Effort, type Steps } from "../../../core/steps.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 
 /** Spends every member that it reads, also those that it only passes, but none that it skips by counting. */
 export class BoundedCollection extends CollectionView {

@@ -6,7 +6,7 @@ import { collect, sortInSteps, type Steps } from "../../../core/steps.ts";
 import { MANY, NO_KEYS, ONE_KEY, countedKeys, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { CommandError } from "../reply.ts";
 import { readInTurns } from "../transactions/long-read.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import { keyOf } from "../values.ts";
 import { expectAll, holdsForAll, type BoundedCollection } from "./bounded.ts";
 import { parseLimit, readCollection, replaceMembers, splitKeys, type Args } from "./members.ts";

@@ -4,7 +4,7 @@ import type { CollectionMember, MemberChange } from "../../../core/interface/col
 import type { Steps } from "../../../core/steps.ts";
 import { MANY, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import { byRank, visit, walkFromEnd, type BoundedCollection } from "./bounded.ts";
 import {
   changeCommand,

@@ -16,7 +16,7 @@ import { nameOfBytes } from "../../../core/data/reserved-keys.ts";
 import type { MaybePromise } from "../../../core/interface/remote.ts";
 import { CommandError, Pairs, sizeOfReply, wrongType, type Reply } from "../reply.ts";
 import { readInTurns } from "../transactions/long-read.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import { keyOf } from "../values.ts";
 import { BoundedCollection, bytesOfMember, visit, type Selection } from "./bounded.ts";
 

@@ -18,7 +18,7 @@ import {
 } from "../command.ts";
 import { clientKey } from "../databases.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import { popFirst } from "./blocking.ts";
 import { visit, walkFromEnd } from "./bounded.ts";
 import { pushesOf, type End } from "./lists.ts";

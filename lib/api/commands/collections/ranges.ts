@@ -2,7 +2,7 @@
 import type { Bound, MemberRange } from "../../../core/interface/collections.ts";
 import { MANY, TWO_KEYS, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError } from "../reply.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import { byRange, byRank, type Selection } from "./bounded.ts";
 import {
   changeCommand,

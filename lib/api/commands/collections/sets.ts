@@ -5,7 +5,7 @@ import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { collect, type Steps } from "../../../core/steps.ts";
 import { ALL_KEYS, MANY, NO_KEYS, TWO_KEYS, countedKeys, type Command, type CommandContext } from "../command.ts";
 import { readInTurns } from "../transactions/long-read.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import { ALL_MEMBERS, expectAll, holdsForAll, type BoundedCollection } from "./bounded.ts";
 import {
   changeCommand,

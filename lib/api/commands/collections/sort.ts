@@ -5,7 +5,7 @@ import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandConte
 import { databaseOf, storedKey } from "../databases.ts";
 import { wrongType } from "../reply.ts";
 import { readInTurns } from "../transactions/long-read.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import { bytesOf, keyOf } from "../values.ts";
 import { pushesOf } from "./lists.ts";
 import { parseIndex, readCollection, replaceMembers, type Args } from "./members.ts";

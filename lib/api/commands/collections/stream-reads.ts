@@ -8,7 +8,7 @@ import { MANY, NO_KEYS, optionName, syntaxError, type Command, type CommandConte
 import { clientKey } from "../databases.ts";
 import { CommandError, NestedMap, NULL_ARRAY, type Reply } from "../reply.ts";
 import { readInTurns } from "../transactions/long-read.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import type { Selection } from "./bounded.ts";
 import { describe, listingCommand, parseIndex, readCollection, readCommand, type Args, type Listing } from "./members.ts";
 import { ReplyRoom } from "./reply-room.ts";

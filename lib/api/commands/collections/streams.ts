@@ -13,7 +13,7 @@ import { additionOfRecord, changeOfHead, idOfRecord, recordRange, Stream } from 
 import type { CollectionMember } from "../../../core/interface/collections.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { CommandError, OK } from "../reply.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import { visit, type BoundedCollection } from "./bounded.ts";
 import { changeCommand, changeMembers, describe, parseIndex, type Args, type Head, type ChangeOutcome } from "./members.ts";
 

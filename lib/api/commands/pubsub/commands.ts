@@ -51,7 +51,7 @@ export function unsubscribe(subscriptions: Subscriptions, kind: SubscriptionKind
 }
 
 export function runPubsub(channels: Channels, word: string, args: readonly Buffer[]): Reply | Promise<Reply> {
-  if (word === "NUMPAT" && args.length === 0) return channels.patterns();
+  if (word === "NUMPAT" && args.length === 0) return channels.counts.pattern;
   const kind = word.startsWith("SHARD") ? "shard" : "channel";
   const question = word.replace(/^SHARD/, "");
   if (question === "NUMSUB")

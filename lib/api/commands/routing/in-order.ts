@@ -2,7 +2,7 @@
 import { ElsewhereError, isElsewhere } from "../../../core/routing/spread.ts";
 import { effectOf, isScript, keysOf, type Command, type CommandContext, type Effect } from "../command.ts";
 import { CommandError, sizeOfReply, toCommandError, type Reply } from "../reply.ts";
-import { isTurnOver, nextTurn } from "../turns.ts";
+import { isTurnOver, nextTurn } from "../../../runtime/turns.ts";
 
 export interface Piped {
   readonly command: Command;

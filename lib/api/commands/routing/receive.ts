@@ -8,7 +8,7 @@ import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
 import { WATCH_AT_HOLDER } from "../transactions/transaction.ts";
-import { inTurns } from "../turns.ts";
+import { inTurns } from "../../../runtime/turns.ts";
 import { WAIT_AT_HOLDER } from "./copies.ts";
 import { decodeForwarded, encodeForwardedReply, MISSING_SCRIPT, type Forwarded } from "./forwarded.ts";
 import { errorReplyOf, runInOrder, type Piped } from "./in-order.ts";

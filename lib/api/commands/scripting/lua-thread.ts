@@ -2,7 +2,7 @@
 import { Worker } from "node:worker_threads";
 import { systemError } from "../../../core/system-errors.ts";
 import { CommandError } from "../reply.ts";
-import { takeTurns } from "../turns.ts";
+import { takeTurns } from "../../../runtime/turns.ts";
 import { Mailbox, WORKER } from "./mailbox.ts";
 import { FAILED_EARLIER, type Job, type Value, type Words, type WorkerMessage } from "./messages.ts";
 import { startStopwatch } from "./stopwatch.ts";

@@ -51,7 +51,9 @@ export async function attempt(store: CommandContext, draft: Draft, body: Body): 
 
 export function publish({ channels, groups, keyspace }: CommandContext, { reply, published }: AttemptOutcome): Reply {
   if (published.length === 0) return reply;
-  const send = (): void => published.forEach((publication) => channels.publish(publication));
+  const send = (): void => {
+    for (const publication of published) void channels.publish(publication);
+  };
   // A message may tell of the writes, so a primary sends it only once they are confirmed.
   const confirmed = groups === IN_TRANSACTION ? undefined : keyspace.gate.confirmed();
   if (confirmed === undefined) send();

@@ -9,7 +9,7 @@ import { BATCH_JOBS_MAX } from "../../../core/transactions/batcher.ts";
 import type { Draft } from "../../../core/transactions/draft.ts";
 import type { Body, Groups, CommandContext } from "../command.ts";
 import { CommandError, sizeOfReply, unlessError, type Reply } from "../reply.ts";
-import { takeTurns } from "../turns.ts";
+import { takeTurns } from "../../../runtime/turns.ts";
 import { attempt, publish, type AttemptOutcome } from "./atomic.ts";
 
 interface Group {

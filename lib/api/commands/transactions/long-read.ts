@@ -4,7 +4,7 @@ import { withPauses, type Steps } from "../../../core/steps.ts";
 import type { KeyAccess } from "../../../core/transactions/draft.ts";
 import type { CommandContext } from "../command.ts";
 import type { Reply } from "../reply.ts";
-import { inTurns, takeTurns } from "../turns.ts";
+import { inTurns, takeTurns } from "../../../runtime/turns.ts";
 
 type Read = (store: CommandContext) => Steps<Reply>;
 

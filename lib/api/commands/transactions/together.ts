@@ -3,7 +3,7 @@ import { OverBudgetError, ReplyBudget } from "../../../core/interface/reply-budg
 import { isElsewhere } from "../../../core/routing/spread.ts";
 import type { Body, CommandContext, Together } from "../command.ts";
 import { NULL_ARRAY, sizeOfReply, toCommandError, type Reply } from "../reply.ts";
-import { takeTurns } from "../turns.ts";
+import { takeTurns } from "../../../runtime/turns.ts";
 import { runAtomically } from "./atomic.ts";
 
 export function runTogether(store: CommandContext, together: Together): Promise<Reply> {

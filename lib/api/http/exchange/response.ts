@@ -28,17 +28,22 @@ export function json(c: HttpContext, value: string | object, status = 200, heade
 }
 
 export function errorResponse(c: HttpContext, error: HttpError, format = c.get("errorFormat") ?? errorFormatOf(c.req.path)): Response {
-  if (error.status === 503 && c.req.method === "GET" && c.req.header("accept") === EVENT_STREAM) return reconnectLater(error);
+  if (error.status === 503 && c.req.method === "GET" && c.req.header("accept") === EVENT_STREAM) return reconnectLater(c, error);
   const { text, headers } = formatError(error, format);
   return respond(c, text, error.status, headers);
 }
 
 export const EVENT_STREAM = "text/event-stream";
 
+/** Firefox and Safari ignore an id without data. */
+export const POSITION_EVENT = "event: position\ndata: {}\n";
+
 /** An EventSource gives up for good on any status but 200, and reconnects when a stream ends. */
-function reconnectLater({ message, details }: HttpError): Response {
+function reconnectLater(c: HttpContext, { message, details }: HttpError): Response {
   const headers = { ...details.headers, "content-type": EVENT_STREAM, "cache-control": "no-store" };
-  return new Response(`retry: 1000\n: ${message.replace(/[\r\n]/g, " ")}\n\n`, { headers });
+  // It reports this stream as open, so its program expects all later events. An id that no log has gets it a `reset`.
+  const position = c.req.header("last-event-id") === undefined ? `id: refused\n${POSITION_EVENT}` : "";
+  return new Response(`retry: 1000\n: ${message.replace(/[\r\n]/g, " ")}\n${position}\n`, { headers });
 }
 
 /** `stream` of hono/streaming is not used: it ends a failed stream normally, so a partial export would look complete. */

@@ -158,7 +158,7 @@ export function createPeerRoutes(inbox: PeerInbox, bodies: Bodies, access: Frame
   };
 
   const message: Handler = async (c) => {
-    const { incoming, outgoing, load } = c.env;
+    const { incoming, outgoing, mount } = c.env;
     // A web page cannot send this type to another origin without a preflight.
     if (incoming.headers["content-type"] !== FRAME_TYPE) throw new HttpError(415, `frames are sent as ${FRAME_TYPE}`);
     const result = await handleFrame(incoming, await whileArriving(inbox, incoming, bodies.frame(c, FRAME_BYTES_MAX)), outgoing);
@@ -170,8 +170,8 @@ export function createPeerRoutes(inbox: PeerInbox, bodies: Bodies, access: Frame
     if (result === undefined) return c.body(null, 204);
     if ("pages" in result) return respondWithStream(c, result.pages, { ...PAGES_FOLLOW, "content-type": FRAME_TYPE });
     outgoing.omitsContentType = true;
-    // Only the node's own listener reports its load, and only that one accepts the connection. A pong stays small.
-    const offer = load !== undefined && result.kind !== "pong" ? { [STREAM_HEADER]: "1" } : undefined;
+    // An embedded node cannot accept the connection. A pong stays small.
+    const offer = mount === undefined && result.kind !== "pong" ? { [STREAM_HEADER]: "1" } : undefined;
     return respond(c, await runDeferred(encodeSteps(result), setImmediate), 200, offer);
   };
 

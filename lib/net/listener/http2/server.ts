@@ -5,6 +5,7 @@ import { constants, createServer, type Http2Session } from "node:http2";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { EXPIRED } from "../../../core/interface/requester.ts";
+import type { Refuse, Slots } from "../capacity.ts";
 import { TOOK_TOO_LONG, type Deadlines, type Wait, type Watched } from "../deadlines.ts";
 import type { OldRequests } from "../old-requests.ts";
 import { Http2Request, Http2Response } from "./messages.ts";
@@ -15,12 +16,12 @@ export interface Http2Options {
   /** Sends an error response instead of the app. */
   readonly refuse: (incoming: Http2Request, outgoing: Http2Response, status: 408 | 431 | 503, message: string) => void;
   readonly headersBytesMax: number;
-  /** Limit on concurrent requests over all connections. */
-  readonly requestsMax: number;
-  /** The connection arrived over the connection limit, which is still exceeded. */
-  readonly isOverLimit: (socket: Socket) => boolean;
-  /** `isOverloaded` is true if the listener has too many connections or requests. */
-  readonly onRequest: (incoming: Http2Request, outgoing: Http2Response, isOverloaded: boolean) => void;
+  /** The concurrent requests of all connections. */
+  readonly requests: Slots;
+  /** Defined if the connection arrived over the connection limit, which is still exceeded. */
+  readonly refusalOf: (socket: Socket) => Refuse | undefined;
+  /** `refuse` is set if the listener has too many connections or requests. */
+  readonly onRequest: (incoming: Http2Request, outgoing: Http2Response, refuse: Refuse | undefined) => void;
 }
 
 export interface Http2Server {
@@ -76,7 +77,7 @@ class Session implements Watched {
 }
 
 export function createHttp2(options: Http2Options): Http2Server {
-  const { deadlines, oldRequests, headersBytesMax, requestsMax, isOverLimit, onRequest, refuse } = options;
+  const { deadlines, oldRequests, headersBytesMax, requests, refusalOf, onRequest, refuse } = options;
   const sessions = new Map<Http2Session, Session>();
   const open = new Set<Http2Response>();
   let isShuttingDown = false;
@@ -101,14 +102,16 @@ export function createHttp2(options: Http2Options): Http2Server {
     outgoing.client = oldRequests.clientOf(session.socket, { isGone: () => outgoing.closed });
     open.add(outgoing);
     session.begun++;
+    requests.open++;
     outgoing.stream.once("close", deadlines.watch(watchStream(incoming, outgoing, refuse))).once("close", () => {
       open.delete(outgoing);
       session.ended++;
+      requests.open--;
     });
     if (incoming.headersBytes > headersBytesMax) {
       return refuse(incoming, outgoing, 431, `the URL and the headers are larger than ${headersBytesMax} bytes`);
     }
-    onRequest(incoming, outgoing, open.size > requestsMax || isOverLimit(session.socket));
+    onRequest(incoming, outgoing, requests.open > requests.max ? requests.refuse : refusalOf(session.socket));
   });
   return {
     take(first, socket) {

@@ -9,9 +9,9 @@ import type { StreamLimits } from "../../../../lib/api/http/exchange/event-strea
 import { createWatch } from "../../../../lib/api/http/v1/watch.ts";
 import type { KvEvent, KvOperation } from "../../../../lib/core/interface/kv.ts";
 import { readEvents, type StreamEvent } from "../../../../lib/client/sdk/watch.ts";
+import { Capacity } from "../../../../lib/net/listener/capacity.ts";
 import { send } from "../../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
-import { including } from "../../../support/explained.ts";
 
 const typeOf = () => "string" as const;
 
@@ -124,8 +124,9 @@ function createFixture(limits: Partial<StreamLimits>) {
     watch: (_: string, listener: (event: KvEvent) => void) => (listeners.push(listener), () => undefined),
   } as unknown as LocalKv;
   const stopping = new AbortController();
-  const all = { watchersMax: 2, queueBytesMax: 1_000, heartbeatMs: 10_000, ...limits };
-  const deps = { keyspace: new Keyspace(kv), commands: { values: { typeOf } }, stopping: stopping.signal };
+  const all = { queueBytesMax: 1_000, heartbeatMs: 10_000, ...limits };
+  const { watches } = new Capacity(4).slots;
+  const deps = { keyspace: new Keyspace(kv), commands: { values: { typeOf } }, stopping: stopping.signal, watches };
   const route = createWatch(deps as unknown as Parameters<typeof createWatch>[0], all);
   const open = async (): Promise<ReadableStreamDefaultReader<Uint8Array>> => {
     const app = createHono().get("/", parseUrl, route.handle);
@@ -146,27 +147,21 @@ async function readRest(reader: ReadableStreamDefaultReader<Uint8Array>): Promis
 test("a slow reader gets overrun and is disconnected, and its queue is bounded", async (t) => {
   const { open, emit } = createFixture({});
   const [slow, quick] = [await open(), await open()];
-  let read = 0;
+  await slow.read();
   for (let i = 0; i < 100; i++) {
     emit(`k${i}`);
-    for (let quiet = false; !quiet;) {
-      const chunk = await Promise.race([quick.read(), new Promise<undefined>((resolve) => setImmediate(() => resolve(undefined)))]);
-      if (chunk === undefined) quiet = true;
-      else read += Buffer.from(chunk.value!).toString().includes("event: delete") ? 1 : 0;
-      if (read === i + 1) quiet = true;
-    }
+    for (let text = ""; !text.includes(`"key":"k${i}"`);) text = Buffer.from((await quick.read()).value!).toString();
   }
-  t.is(read, 100);
   const text = await readRest(slow);
   t.true(text.length < 1_500, String(text.length));
   t.regex(text, /event: overrun\ndata: .*\n\n$/);
-  t.true(...including(text, '"key":"k0"'));
+  t.false(text.includes('"key":"k99"'));
 });
 
 test("the number of watchers is limited, and a disconnect frees a slot", async (t) => {
   const { open, stopping } = createFixture({});
   const [first] = [await open(), await open()];
-  await t.throwsAsync(open(), { message: /limit of 2 watchers/ });
+  await t.throwsAsync(open(), { message: /limit of 2 watches .*--max-clients/ });
   await first.cancel();
   const third = await open();
   stopping.abort();

@@ -7,7 +7,7 @@ import type { Collection, MemberChange } from "../../../../core/interface/collec
 import { isNewStep, type Steps } from "../../../../core/steps.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../../command.ts";
 import { CommandError, type Reply } from "../../reply.ts";
-import { inTurns } from "../../turns.ts";
+import { inTurns } from "../../../../runtime/turns.ts";
 import { changeMembers, describe, type Args, type ChangeOutcome } from "../members.ts";
 import { ReplyRoom } from "../reply-room.ts";
 import { parseStart, replyOfRecord } from "../stream-reads.ts";

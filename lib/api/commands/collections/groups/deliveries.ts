@@ -9,7 +9,7 @@ import { collect, isNewStep, type Steps } from "../../../../core/steps.ts";
 import { MANY, type Command, type CommandContext, type Pop } from "../../command.ts";
 import { clientKey } from "../../databases.ts";
 import { CommandError, NestedMap, NULL_ARRAY, type Reply } from "../../reply.ts";
-import { inTurns } from "../../turns.ts";
+import { inTurns } from "../../../../runtime/turns.ts";
 import { changeCommand, describe, readCollection, writeMembers, type Args, type ChangeOutcome } from "../members.ts";
 import { ReplyRoom } from "../reply-room.ts";
 import { fitting, parseReading, readerTraits, recordsAfter, replyOfRecord, type Reading } from "../stream-reads.ts";

@@ -9,7 +9,7 @@ import { MEMBER_CHANGES_MAX, type Collection, type MemberChange } from "../../..
 import { collect } from "../../../../core/steps.ts";
 import { MANY, optionName, type Command, type CommandContext } from "../../command.ts";
 import { CommandError, OK, type Reply } from "../../reply.ts";
-import { inTurns } from "../../turns.ts";
+import { inTurns } from "../../../../runtime/turns.ts";
 import { changeMembers, describe, parseIndex, type Args, type ChangeOutcome } from "../members.ts";
 import { parseStart } from "../stream-reads.ts";
 import { parseId } from "../streams.ts";

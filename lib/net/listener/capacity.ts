@@ -1,0 +1,100 @@
+/** How many clients a node takes (`--max-clients`), and how many it has. All its ports share these limits, and the open files. */
+import { getHeapStatistics } from "node:v8";
+import { connectionsMaxOf, RAISE_LIMIT, rarely, readOpenFilesMax } from "./open-files.ts";
+
+const CLIENTS_MAX = 10_000;
+
+/** Node's heap is small in a small container. A client of each kind takes about half of this. */
+const HEAP_BYTES_PER_CLIENT = 64 * 1024;
+const CLIENTS_MIN = 900;
+
+/** The share of connections that stays free for peers, health checks and refusals. */
+const RESERVED_SHARE = 1 / 32;
+
+export interface SlotsView {
+  readonly open: number;
+  readonly max: number;
+  readonly refused: number;
+  readonly refusedAgoMs?: number | undefined;
+}
+
+/** Counts a refusal, and returns the reason for the client. */
+export type Refuse = () => string;
+
+/** The limit on one kind of client. */
+export class Slots {
+  readonly max: number;
+  open = 0;
+  #refused = 0;
+  #refusedMs: number | undefined;
+  readonly #explain: () => string;
+  readonly #warn: (text: string) => void;
+
+  constructor(max: number, explain: () => string, warn: (text: string) => void = () => undefined) {
+    this.max = max;
+    this.#explain = explain;
+    this.#warn = rarely(warn);
+  }
+
+  readonly refuse: Refuse = () => {
+    const reason = this.#explain();
+    this.#refusedMs = performance.now();
+    this.#warn(`refused a client, ${++this.#refused} since the start: ${reason}`);
+    return reason;
+  };
+
+  view(): SlotsView {
+    const refusedAgoMs = this.#refusedMs && Math.round(performance.now() - this.#refusedMs);
+    return { open: this.open, max: this.max, refused: this.#refused, refusedAgoMs };
+  }
+}
+
+/** Named as in GET /status. */
+export type ClientKind = "redisClients" | "httpConnections" | "http2Requests" | "watches";
+
+export class Capacity {
+  warn: (text: string) => void = () => undefined;
+  readonly slots: Readonly<Record<ClientKind, Slots>>;
+  readonly openFilesMax: number;
+  /** More connections are closed without a reply. */
+  readonly connectionsMax: number;
+  /** Open connections, and those of them that have shown their protocol. */
+  connections = 0;
+  detected = 0;
+  readonly #detectedMax: number;
+
+  constructor(clientsMax = defaultClientsMax(), openFilesMax = readOpenFilesMax()) {
+    this.openFilesMax = openFilesMax;
+    this.connectionsMax = Math.min(connectionsMaxOf(openFilesMax), Math.max(2_000, 3 * clientsMax));
+    this.#detectedMax = Math.floor(this.connectionsMax * (1 - RESERVED_SHARE));
+    const max = Math.min(clientsMax, this.#detectedMax);
+    const slotsFor = (count: number, what: string): Slots => {
+      const explain = (): string =>
+        max < clientsMax || this.detected > this.#detectedMax
+          ? `the limit of ${openFilesMax} open files allows no more ${what}; ${RAISE_LIMIT}`
+          : `the limit of ${count} ${what} is reached; raise --max-clients, or use another node`;
+      return new Slots(count, explain, (text) => this.warn(text));
+    };
+    this.slots = {
+      redisClients: slotsFor(max, "Redis clients"),
+      httpConnections: slotsFor(max, "HTTP connections"),
+      http2Requests: slotsFor(max, "HTTP/2 requests"),
+      // Half, so that watchers cannot lock out other clients.
+      watches: slotsFor(Math.ceil(max / 2), "watches"),
+    };
+  }
+
+  /** Whether there are too many connections of this kind. With `more`, whether there would be. */
+  isExceeded(kind: "redisClients" | "httpConnections", more = 0): boolean {
+    const { open, max } = this.slots[kind];
+    return open + more > max || this.detected > this.#detectedMax;
+  }
+
+  view(): Record<ClientKind, SlotsView> {
+    return Object.fromEntries(Object.entries(this.slots).map(([kind, slots]) => [kind, slots.view()])) as Record<ClientKind, SlotsView>;
+  }
+}
+
+function defaultClientsMax(): number {
+  return Math.max(CLIENTS_MIN, Math.min(CLIENTS_MAX, Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_CLIENT)));
+}
