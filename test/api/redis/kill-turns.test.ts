@@ -1,6 +1,6 @@
 /** CLIENT KILL shares the event loop, because closing thousands of sockets takes most of a second. */
 import test from "ava";
-import { TURN } from "../../../lib/api/commands/turns.ts";
+import { TURN } from "../../../lib/runtime/turns.ts";
 import { CLIENT } from "../../../lib/api/redis/introspection/client.ts";
 import type { Session } from "../../../lib/api/redis/session-types.ts";
 

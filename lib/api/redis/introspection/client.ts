@@ -1,7 +1,7 @@
 /** CLIENT: describes, names and closes the connections of this node. */
 import { MANY, NO_KEYS, optionName, parseInteger, syntaxError } from "../../commands/command.ts";
 import { CommandError, OK, type Reply } from "../../commands/reply.ts";
-import { takeTurns } from "../../commands/turns.ts";
+import { takeTurns } from "../../../runtime/turns.ts";
 import type { Session, SessionCommand } from "../session-types.ts";
 
 type Filter = (client: Session) => boolean;
