@@ -3,14 +3,14 @@ import type { Redis } from "ioredis";
 
 export const IOREDIS = {
   failoverDetector: true,
-  sentinelCommandTimeout: 500,
-  connectTimeout: 500,
+  sentinelCommandTimeout: 2_000,
+  connectTimeout: 2_000,
   disconnectTimeout: 50,
   commandTimeout: 10_000,
 };
 
 /** For a library that creates its own ioredis clients, which `keepOpen` cannot reach. */
-export const BULLMQ = { sentinelCommandTimeout: 500, connectTimeout: 500, socketTimeout: 15_000 };
+export const BULLMQ = { sentinelCommandTimeout: 2_000, connectTimeout: 2_000, socketTimeout: 15_000 };
 
 export const NODE_REDIS = {
   sentinelClientOptions: { pingInterval: 500, socket: { socketTimeout: 2_000 } },
