@@ -12,6 +12,8 @@ export interface Message {
   /** Orders the messages of a reader's topics. */
   readonly number: number;
   readonly bytes: Uint8Array;
+  /** Another form of it that a sink has made, for the next sink that needs it. */
+  variant?: readonly Uint8Array[];
   /** How many batches hold it. Only this file sets it. */
   batches?: number;
 }
@@ -49,22 +51,23 @@ class Own implements Message {
   }
 }
 
-/** For all inboxes together. Small messages are mostly objects on the heap, which is small in a small container. */
-const HELD_BYTES_MAX = Math.min(128 * 1024 * 1024, Math.floor(getHeapStatistics().heap_size_limit / 4));
+/** Only tests change these. */
+export const FAN_OUT = {
+  /** For all inboxes together. Small messages are mostly objects on the heap, which is small in a small container. */
+  heldBytesMax: Math.min(128 * 1024 * 1024, Math.floor(getHeapStatistics().heap_size_limit / 4)),
+  /** A reader of several topics sorts a generation, so that must be short. */
+  batchMessagesMax: 512,
+  /** The inboxes that wait for their turn divide this, so that a round is short. None gets more than an eighth. */
+  roundBytes: 16 * 1024 * 1024,
+  chunkBytesMin: 16 * 1024,
+};
 
 /** The memory of a message or a batch besides its bytes, and of a reference to one in a growing array. */
 const OBJECT_BYTES = 320;
 const REFERENCE_BYTES = 12;
 
-/** A reader of several topics sorts a generation, so that must be short. */
-const BATCH_MESSAGES_MAX = 512;
-
-/** The inboxes that wait for their turn divide this, so that a round is short. No one gets more than an eighth. */
-const ROUND_BYTES = 16 * 1024 * 1024;
-
 /** While sockets have not taken this much, all chunks have the smallest size. */
 const WRITING_BYTES_MAX = 32 * 1024 * 1024;
-const CHUNK_BYTES_MIN = 16 * 1024;
 
 /** A publisher waits while the node owes this much to a reader who could take it. */
 const OWED_BYTES_MAX = 256 * 1024;
@@ -74,6 +77,7 @@ const writers = new TurnQueue({ startsPromises: true });
 const inboxes = new Set<Inbox<Message>>();
 const backlogged = new WeakSet<Topic>();
 let collected = new Map<Topic, Message[]>();
+let lastJoined: { readonly parts: readonly Uint8Array[]; readonly chunk: Uint8Array } = { parts: [], chunk: new Uint8Array() };
 let generations = 0;
 let heldBytes = 0;
 let writingBytes = 0;
@@ -88,7 +92,7 @@ export function send<M extends Message>(topic: Topic<M>, message: M): void {
   if (collected.size === 0) setImmediate(distribute);
   const messages = collected.get(topic);
   if (messages === undefined) collected.set(topic, [message]);
-  else if (messages.push(message) >= BATCH_MESSAGES_MAX) distribute();
+  else if (messages.push(message) >= FAN_OUT.batchMessagesMax) distribute();
 }
 
 /** Puts all that was sent into the inboxes. */
@@ -200,9 +204,11 @@ export class Inbox<M extends Message = Message> {
         bytes += part.length;
       }
     }
-    const chunk = Buffer.concat(parts, Math.min(bytes, bytesMax));
+    // Only a large message is cut.
+    const end = bytes > 2 * bytesMax ? bytesMax : bytes;
+    const chunk = join(parts, end);
     this.#rest = [];
-    for (; bytes > bytesMax; bytes -= parts.pop()!.length) this.#rest.unshift(parts.at(-1)!.subarray(bytesMax - bytes));
+    for (let at = parts.length - 1; bytes > end; bytes -= parts[at--]!.length) this.#rest.unshift(parts[at]!.subarray(end - bytes));
     if (this.#rest.length === 0 && this.#taken === this.#messages.length) this.#finish();
     return chunk;
   }
@@ -246,8 +252,8 @@ export class Inbox<M extends Message = Message> {
   #write(): void {
     this.#state = "idle";
     if (this.isEmpty) return;
-    const share = writingBytes > WRITING_BYTES_MAX ? 0 : Math.floor(ROUND_BYTES / Math.max(8, writers.size));
-    const chunk = this.take(Math.max(CHUNK_BYTES_MIN, share));
+    const share = writingBytes > WRITING_BYTES_MAX ? 0 : Math.floor(FAN_OUT.roundBytes / Math.max(8, writers.size));
+    const chunk = this.take(Math.max(FAN_OUT.chunkBytesMin, share));
     this.#state = "writing";
     this.#chunkBytes = chunk.length;
     writingBytes += chunk.length;
@@ -275,6 +281,14 @@ export class Inbox<M extends Message = Message> {
   }
 }
 
+/** The readers of a topic take their turns in a row, and so mostly share one copy. */
+function join(parts: readonly Uint8Array[], bytes: number): Uint8Array {
+  if (parts[0] !== undefined && parts[0].length >= bytes) return parts[0].subarray(0, bytes);
+  const isSame = bytes === lastJoined.chunk.length && parts.every((part, at) => part === lastJoined.parts[at]);
+  if (!isSame) lastJoined = { parts, chunk: Buffer.concat(parts, bytes) };
+  return lastJoined.chunk;
+}
+
 function batchOf<M extends Message>(messages: Batch<M>["messages"], generation: number): Batch<M> {
   return { messages, generation, bytes: messages.reduce((sum, { bytes }) => sum + bytes.length, 0), inboxes: 0 };
 }
@@ -297,9 +311,10 @@ function hold<M extends Message>(batch: Batch<M>, change: 1 | -1): void {
 
 /** Frees a little more than it must, so that the next messages need no sorting again. */
 function dropLargest(): void {
-  if (heldBytes <= HELD_BYTES_MAX) return;
+  const { heldBytesMax } = FAN_OUT;
+  if (heldBytes <= heldBytesMax) return;
   for (const inbox of [...inboxes].sort((a, b) => b.bytes - a.bytes)) {
-    if (heldBytes <= 0.95 * HELD_BYTES_MAX) return;
-    inbox.overflow(`all subscribers and watchers have more than ${HELD_BYTES_MAX} bytes of unread messages, and it has ${inbox.bytes}`);
+    if (heldBytes <= 0.95 * heldBytesMax || inbox.isEmpty) return;
+    inbox.overflow(`all subscribers and watchers have more than ${heldBytesMax} bytes of unread messages, and it has ${inbox.bytes}`);
   }
 }

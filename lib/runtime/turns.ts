@@ -8,6 +8,9 @@ import { withPauses, type Steps } from "../core/steps.ts";
 
 const TURN_MS = 10;
 
+/** Queues wait for new connections once the backlog has not been empty for this long. Clients that connect for each request keep it so. */
+const BACKLOG_MS = 100;
+
 /** The longest wait of a queue for new connections, in CPU time. By the clock, a starved node would accept only a few in each wait. */
 const ACCEPT_CPU_MS = 100;
 
@@ -15,7 +18,11 @@ const ACCEPT_CPU_MS = 100;
 export const TURN = { endsAfterEachStep: false };
 
 let turnStartedMs: number | undefined;
+let backlogSinceMs: number | undefined;
+let hasAccepted = false;
 let accepted = 0;
+/** Reading it costs a tenth of an accept, so it is read only at some. */
+let cpuMs = 0;
 
 /** Whether the running work has had its share of this iteration of the event loop. */
 export function isTurnOver(nowMs = performance.now()): boolean {
@@ -27,20 +34,37 @@ export function isTurnOver(nowMs = performance.now()): boolean {
 
 /** Call for each new connection. */
 export function noteAccepted(): void {
-  accepted++;
+  hasAccepted = true;
+  if (++accepted % 8 === 0) {
+    const { user, system } = process.cpuUsage();
+    cpuMs = (user + system) / 1000;
+  }
+  if (backlogSinceMs !== undefined) return;
+  backlogSinceMs = performance.now();
+  setImmediate(watchBacklog);
+}
+
+/** An iteration without a new connection shows that the backlog is empty. */
+function watchBacklog(): void {
+  if (hasAccepted) setImmediate(watchBacklog);
+  else backlogSinceMs = undefined;
+  hasAccepted = false;
+}
+
+function isBacklogOld(): boolean {
+  return backlogSinceMs !== undefined && performance.now() - backlogSinceMs > BACKLOG_MS;
 }
 
 /**
  * Runs tasks in order, for one turn in each iteration of the event loop. A round serves the tasks that wait when it begins.
  *
  * Node accepts one connection per iteration, so a backlog only empties while iterations are short. A round therefore does not begin while
- * connections keep arriving. Clients that get no reply meanwhile send nothing either.
+ * the backlog is old. Clients that get no reply meanwhile send nothing either.
  */
 export class TurnQueue {
   readonly #tasks: (() => void)[] = [];
   readonly #startsPromises: boolean;
   #leftInRound = 0;
-  #acceptedBefore = 0;
   #waitsSinceCpuMs: number | undefined;
 
   /** With `startsPromises`, the turn includes the work that a task leaves to promises. */
@@ -59,7 +83,7 @@ export class TurnQueue {
 
   /** Runs the task at once, unless anything else should go first. */
   run(task: () => void): void {
-    if (this.size === 0 && this.#acceptedBefore === accepted && !isTurnOver()) task();
+    if (this.size === 0 && !isBacklogOld() && !isTurnOver()) task();
     else this.add(task);
   }
 
@@ -84,13 +108,14 @@ export class TurnQueue {
   }
 
   #waitsForConnections(): boolean {
-    const hasAccepted = this.#acceptedBefore !== accepted;
-    this.#acceptedBefore = accepted;
-    if (hasAccepted && cpuMs() - (this.#waitsSinceCpuMs ??= cpuMs()) < ACCEPT_CPU_MS) return true;
+    if (isBacklogOld() && cpuMs - (this.#waitsSinceCpuMs ??= cpuMs) < ACCEPT_CPU_MS) return true;
     this.#waitsSinceCpuMs = undefined;
     return false;
   }
 }
+
+/** Closing a connection costs as much as several requests, and thousands of clients can leave at once. */
+export const closings = new TurnQueue({ startsPromises: true });
 
 const longWork = new TurnQueue({ startsPromises: true });
 
@@ -106,11 +131,6 @@ export function takeTurns(): Promise<void> | undefined {
 
 export function inTurns<T>(steps: Steps<T>): T | Promise<T> {
   return withPauses(steps, takeTurns);
-}
-
-function cpuMs(): number {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1000;
 }
 
 /** A tick that is requested from a microtask runs when no microtask is left, so the resumed work has reached its next real wait. */

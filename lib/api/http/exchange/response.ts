@@ -7,6 +7,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { HttpContext } from "./context.ts";
 import { errorFormatOf, formatError, type HeaderValues, type HttpError } from "../../../net/http/errors.ts";
+import { closings } from "../../../runtime/turns.ts";
 
 /** Larger bodies are written in chunks of this size, so that the listener can tell a slow reader from a stalled one. */
 export const CHUNK_BYTES = 64 * 1024;
@@ -48,7 +49,12 @@ function reconnectLater(c: HttpContext, { message, details }: HttpError): Respon
 
 /** `stream` of hono/streaming is not used: it ends a failed stream normally, so a partial export would look complete. */
 export function respondWithStream(c: HttpContext, body: ReadableStream<Uint8Array>, headers: HeaderValues, status = 200): Response {
-  const { incoming, outgoing, isInProcess } = c.env;
+  return respondWithChunks(c, c.env.isInProcess === true ? body : inChunks(body, c.env.outgoing), headers, status);
+}
+
+/** For a body that never fails, and whose source uses `enqueueInChunks`. */
+export function respondWithChunks(c: HttpContext, body: ReadableStream<Uint8Array>, headers: HeaderValues, status = 200): Response {
+  const { incoming, isInProcess } = c.env;
   if (incoming.method === "HEAD") {
     // Hono drops the body of a HEAD response without cancelling it.
     body.cancel().catch(() => undefined);
@@ -57,16 +63,14 @@ export function respondWithStream(c: HttpContext, body: ReadableStream<Uint8Arra
   if (isInProcess === true) return new Response(body, { status, headers });
   // Without this header @hono/node-server reads ahead before it sends anything.
   const isChunked = incoming.httpVersion === "1.1" && headers["content-length"] === undefined;
-  return new Response(inChunks(body, outgoing), { status, headers: isChunked ? { ...headers, "transfer-encoding": "chunked" } : headers });
+  return new Response(body, { status, headers: isChunked ? { ...headers, "transfer-encoding": "chunked" } : headers });
 }
 
 /** For a response that waits for events. A close looks like a half-close until something is written, so both must end it. */
 export function endWithInput(incoming: IncomingMessage, outgoing: ServerResponse): void {
   if (incoming.httpVersionMajor !== 1) return;
   const { socket } = incoming;
-  const end = (): void => {
-    socket.destroy();
-  };
+  const end = (): void => closings.run(() => socket.destroy());
   if (socket.readableEnded) return end();
   socket.once("end", end);
   outgoing.once("close", () => socket.off("end", end));
@@ -81,6 +85,10 @@ function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {
   });
 }
 
+export function enqueueInChunks(controller: ReadableStreamDefaultController<Uint8Array>, bytes: Uint8Array): void {
+  for (let at = 0; at < bytes.length; at += CHUNK_BYTES) controller.enqueue(bytes.subarray(at, at + CHUNK_BYTES));
+}
+
 /** If the source fails, the connection is destroyed. @hono/node-server would append the error's text and end the response normally. */
 function inChunks(source: ReadableStream<Uint8Array>, outgoing: ServerResponse): ReadableStream<Uint8Array> {
   const reader = source.getReader();
@@ -91,7 +99,7 @@ function inChunks(source: ReadableStream<Uint8Array>, outgoing: ServerResponse):
     if (part === undefined) return;
     if (part.done) return controller.close();
     if (part.value.length === 0) return pull(controller);
-    for (let at = 0; at < part.value.length; at += CHUNK_BYTES) controller.enqueue(part.value.subarray(at, at + CHUNK_BYTES));
+    enqueueInChunks(controller, part.value);
   };
   return new ReadableStream({ pull, cancel: (reason) => reader.cancel(reason) }, { highWaterMark: 0 });
 }
