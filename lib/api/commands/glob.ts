@@ -22,7 +22,10 @@ export function parseGlob(pattern: string): Glob {
   const prefix = literalPrefixOf(pattern);
   if (pattern === `${prefix}*`) return { prefix, matches: (text) => text.startsWith(prefix) };
   const parts = partsOf([...pattern]);
-  return { prefix, matches: (text) => text.startsWith(prefix) && matchesAll(parts, [...text]) };
+  // Many patterns share their prefix, and their literal parts reject a text far sooner than the full match.
+  const literals = /[[\\]/.test(pattern) ? [] : (pattern.slice(prefix.length).match(/[^*?]{1,32}/gu) ?? []).slice(0, 3);
+  const mayMatch = (text: string): boolean => text.startsWith(prefix) && literals.every((literal) => text.includes(literal));
+  return { prefix, matches: (text) => mayMatch(text) && matchesAll(parts, [...text]) };
 }
 
 export function literalPrefixOf(pattern: string): string {

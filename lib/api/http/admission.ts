@@ -11,9 +11,14 @@ import { onlyWrites, type Route, type RouteMatch } from "./routes.ts";
 /** One poll can deliver a request from every connection, and Node would handle all of them first. */
 const requests = new TurnQueue({ startsPromises: false });
 
+/** Monitoring does not wait behind them. It takes turns too, because our client asks for the status beside each watch. */
+const reports = new TurnQueue({ startsPromises: false });
+
 /** No middleware before this one may await anything: pipelined requests must reach it in the order in which they arrived. */
 export function admit(match: RouteMatch): Middleware {
   const isUrgent = match.route?.urgent === true;
+  const neverWaits = isUrgent && (match.route.who === "peer" || match.route.who === "anybody");
+  const queue = isUrgent ? reports : requests;
   return async (c, next) => {
     const { incoming, outgoing, refuse, port, isInProcess } = c.env;
     const isForClients = !isUrgent && match.route?.who !== "peer" && port?.serves !== "peers";
@@ -26,7 +31,7 @@ export function admit(match: RouteMatch): Middleware {
       await turn;
       if (socket.destroyed) return errorResponse(c, new HttpError(400, "the connection closed before the request started"));
     }
-    return isUrgent || isInProcess === true ? next() : new Promise<void>((resolve) => requests.run(() => resolve(next())));
+    return neverWaits || isInProcess === true ? next() : new Promise<void>((resolve) => queue.run(() => resolve(next())));
   };
 }
 
