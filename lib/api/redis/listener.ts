@@ -17,7 +17,7 @@ export function isRedis(first: Buffer): boolean {
 }
 
 /** A command as typed into telnet or nc. GET is also an HTTP method, so the rest of the line decides. */
-function isInlineCommand(first: Buffer): boolean {
+export function isInlineCommand(first: Buffer): boolean {
   const end = first.indexOf("\n");
   const line = first.toString("latin1", 0, end < 0 ? first.length : end).trim();
   const [name = "", argument = ""] = line.split(/\s+/, 2);
