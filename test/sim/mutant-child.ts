@@ -3,6 +3,7 @@ import { AssertionError } from "node:assert";
 import fc from "fast-check";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
+import { DELIVERY_LAW } from "../api/delivery/law.ts";
 import { play } from "../cluster/primary/scenario.ts";
 import { LAWS } from "../core/collections/schedule-laws.ts";
 import { foundPlan } from "./mutant-seeds.ts";
@@ -28,14 +29,14 @@ process.on("message", (trial: Trial) => void run(trial).then((violation) => setI
 async function run({ bug, seed, faults, ring, primary, laws, scenario, plan }: Trial): Promise<TrialResult> {
   Object.assign(globalThis, { plantedBug: bug });
   if (scenario !== undefined) return { check: (await play(scenario)).violation, detail: scenario };
-  if (laws === true) return checkLaws(seed);
+  if (laws !== undefined) return checkLaws(laws === "delivery" ? [DELIVERY_LAW] : LAWS, seed);
   // Four nodes are enough for every move, and keep a run short.
   const limits = ring !== undefined ? { faults, ring, nodes: 4 } : { faults, primary };
   return (await simulate(plan === undefined ? generatePlan(seed, limits) : foundPlan(plan, seed))).failure ?? {};
 }
 
-async function checkLaws(seed: number): Promise<TrialResult> {
-  for (const { title, property, numRuns } of LAWS) {
+async function checkLaws(laws: typeof LAWS, seed: number): Promise<TrialResult> {
+  for (const { title, property, numRuns } of laws) {
     const { failed, errorInstance } = await fc.check(property, { seed, numRuns, endOnFailure: true });
     if (failed) return { check: errorInstance instanceof AssertionError ? title : CRASHED, detail: String(errorInstance) };
   }

@@ -6,6 +6,7 @@
  */
 import { COLLECTION_MUTANTS } from "./mutants-of-collections.ts";
 import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
+import { DELIVERY_MUTANTS } from "./mutants-of-delivery.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
 import { FOUND_MUTANTS } from "./mutants-of-found.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
@@ -318,6 +319,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...[...durability, ...visibility, ...causality, ...digests, ...expiry],
   ...REPAIR_MUTANTS,
   ...DAMAGE_MUTANTS,
+  ...DELIVERY_MUTANTS,
   ...REVERSE_POLL_MUTANTS,
   ...SHOP_MUTANTS,
   ...PEER_MUTANTS,

@@ -7,7 +7,7 @@
  * Other arguments select bugs by a part of their name.
  */
 import { fork, type ChildProcess } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { build, type Plugin } from "esbuild";
 import { ROOT } from "../support/launch.ts";
@@ -60,6 +60,8 @@ const unchanged = new Map<string, string | undefined>();
 const isolated = new Set(chosen.filter((mutant) => process.argv.includes("--apart") || definitionError(mutant) !== undefined));
 mkdirSync(COPIES, { recursive: true });
 const folder = mkdtempSync(join(COPIES, "mutants-"));
+// A whole node reads its version from there.
+copyFileSync(join(ROOT, "package.json"), join(folder, "package.json"));
 const shared = createCopy("shared", sourcesWithSwitches());
 try {
   for (const mutant of chosen) {

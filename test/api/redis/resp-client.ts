@@ -48,7 +48,7 @@ export function itemsOf(reply: Resp): readonly Resp[] {
   return typeof reply === "string" ? [] : reply.items;
 }
 
-function parse(text: string, start: number): { readonly reply: Resp; readonly end: number } | undefined {
+export function parse(text: string, start: number): { readonly reply: Resp; readonly end: number } | undefined {
   const lineEnd = text.indexOf("\r\n", start);
   if (lineEnd < 0) return undefined;
   const type = text[start]!;

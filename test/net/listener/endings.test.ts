@@ -120,8 +120,8 @@ testOnLinux("the kernel probes an idle connection, whatever its protocol", async
 });
 
 test("doctor warns before the slots for Redis clients run out", async (t) => {
-  const { url, port } = await startTestNode(t);
-  await Promise.all(range(720).map(async () => (await connectLines(t, port))("PING")));
+  const { url, port } = await startTestNode(t, { clientsMax: 10 });
+  await Promise.all(range(8).map(async () => (await connectLines(t, port))("PING")));
   const findings = findingsIn((await send(url, "GET", "/v1/cluster")).json as Cluster);
-  t.regex(findings.map(({ what }) => what).join(), /has 720 of at most 900 Redis clients/);
+  t.regex(findings.map(({ what }) => what).join(), /has 8 of at most 10 Redis clients/);
 });
