@@ -11,6 +11,7 @@ import { serialTestIf } from "../support/linux.ts";
 import { freePort } from "../support/ports.ts";
 import { pairs, primaryOf, putAll, startProcessCluster } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
+import { isRingSettled } from "../support/rings.ts";
 import { waitFor } from "../support/wait.ts";
 
 const MIB = 1024 * 1024;
@@ -66,6 +67,19 @@ testWithFiles("a bulk write beside watchers and subscribers, at the primary and 
   await putAll(primary, pairs("conf/", 5_000));
   await allGet(t, primary, readers, 5_000);
   t.is((await (await primaryOf(nodes)).status())!.primary!.term, term);
+});
+
+testWithFiles("on a ring, watchers and subscribers get all of a bulk write, and no node is taken for down", async (t) => {
+  const { nodes } = await startProcessCluster(t, { count: 3, flags: ["--copies=2", "--partitions=8", "--notify-keyspace-events=E$"] });
+  const statuses = () => Promise.all(nodes.map(async ({ url }) => (await send(url, "GET", "/status")).json));
+  await waitFor("the ring", async () => isRingSettled(await statuses()), { nodes });
+  const { port } = nodes[0]!;
+  const watchers = await openMany(300, () => openWatch(t, port, "conf/"));
+  const subscribers = await openMany(1_000, () => openRedis(t, port, "SUBSCRIBE __keyevent@0__:set"));
+  for (const { lines } of nodes) lines.length = 0;
+  await putAll(nodes[1]!, pairs("conf/", 2_000));
+  await allGet(t, nodes[0]!, [...watchers, ...subscribers], 2_000);
+  t.notRegex(nodes.flatMap(({ lines }) => lines).join("\n"), /is down/);
 });
 
 testWithFiles("new clients get in while 400 others keep the node busy", async (t) => {
