@@ -50,6 +50,7 @@ class Connection implements Watched {
     // Bodies are written in chunks with backpressure (api/http/exchange/response.ts), so this grows while the client reads.
     const progress = this.#socket.bytesWritten;
     if (response === undefined) return { reason: "request", progress };
+    if (response.waitsForEvents === true && this.#socket.writableLength === 0) return { reason: "nothing", progress };
     if (response.headersSent && !response.writableFinished) return { reason: "reader", progress, mayPause: response.mayPause };
     const bytes = this.#socket.bytesRead - this.#bytesBefore;
     return response.req.complete

@@ -19,6 +19,8 @@ export interface Wait {
 export interface Pausable {
   /** Set on a backup or an export. Its reader may be a pipe into ssh, which asks for a password first. Also set for peers on slow links. */
   mayPause?: boolean;
+  /** Set on a stream of events. With nothing to read, its reader waits for the node, and has not stalled. */
+  waitsForEvents?: boolean;
 }
 
 export interface Watched {

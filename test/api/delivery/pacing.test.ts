@@ -2,12 +2,14 @@
 import { setImmediate as nextIteration } from "node:timers/promises";
 import test from "ava";
 import { createChannels, type Channels } from "../../../lib/api/commands/pubsub/channels.ts";
+import { STREAM_LIMITS } from "../../../lib/api/http/exchange/event-stream.ts";
 import { distribute, FAN_OUT, Inbox, unreadMessageBytes } from "../../../lib/runtime/fan-out.ts";
 import { isTurnOver } from "../../../lib/runtime/turns.ts";
 import { compared } from "../../support/explained.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connectResp } from "../redis/resp-client.ts";
-import { openRedis } from "./crowd.ts";
+import { openRedis, openWatch } from "./crowd.ts";
 
 const publicationOf = (channel: string, message: string) => ({ channel: Buffer.from(channel), message: Buffer.from(message) });
 
@@ -74,6 +76,17 @@ test.serial("beside many patterns, a burst from a peer or of key events takes tu
   t.true(inbox.isEmpty);
   await until("all arrive", () => chunks.join("").includes("second"));
   t.regex(chunks.join(""), /first[^]*second/);
+});
+
+longTest("a watcher whose heartbeat is late is not taken for stalled", async (t) => {
+  const { heartbeatMs } = STREAM_LIMITS;
+  t.teardown(() => void Object.assign(STREAM_LIMITS, { heartbeatMs }));
+  Object.assign(STREAM_LIMITS, { heartbeatMs: 12_000 });
+  const { socket } = await openWatch(t, (await startTestNode(t)).port, "");
+  let text = "";
+  socket.on("data", (chunk: Buffer) => (text += String(chunk)));
+  await until("a heartbeat", () => text.includes(": \nid") || socket.destroyed);
+  t.false(socket.destroyed);
 });
 
 test.serial("the counts follow the subscriptions", (t) => {

@@ -131,7 +131,7 @@ function createFixture(limits: Partial<StreamLimits>) {
   const open = async (): Promise<ReadableStreamDefaultReader<Uint8Array>> => {
     const app = createHono().get("/", parseUrl, route.handle);
     app.onError((error) => Promise.reject(error));
-    const response = await app.request("/", {}, { incoming: { url: "/", headers: {} }, isInProcess: true });
+    const response = await app.request("/", {}, { incoming: { url: "/", headers: {} }, outgoing: {}, isInProcess: true });
     return response.body!.getReader();
   };
   const emit = (key: string): void => listeners.forEach((listener) => listener({ kind: "delete", key, value: undefined, token: "t" }));
