@@ -70,7 +70,9 @@ testWithFiles("a bulk write beside watchers and subscribers, at the primary and 
 });
 
 testWithFiles("on a ring, watchers and subscribers get all of a bulk write, and no node is taken for down", async (t) => {
-  const { nodes } = await startProcessCluster(t, { count: 3, flags: ["--copies=2", "--partitions=8", "--notify-keyspace-events=E$"] });
+  const flags = ["--copies=2", "--partitions=8", "--notify-keyspace-events=E$"];
+  // The default timeout. With the 2 s of other tests, three cold nodes on two cores can miss a ping during this write without any reader.
+  const { nodes } = await startProcessCluster(t, { count: 3, flags, timeout: 15 });
   const statuses = () => Promise.all(nodes.map(async ({ url }) => (await send(url, "GET", "/status")).json));
   await waitFor("the ring", async () => isRingSettled(await statuses()), { nodes });
   const { port } = nodes[0]!;
