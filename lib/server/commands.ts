@@ -50,6 +50,7 @@ export function createCommands(deps: CommandsDeps): Commands {
     policies,
     valueBytesMax,
     nowMs,
+    log,
     onBulkDeletion: deletions.add,
     toPeers: (publication) => broadcast.publish(publication),
     countAtPeers: (channels) => broadcast.countSubscribers(channels),

@@ -117,6 +117,15 @@ export interface History {
   readonly refusals: readonly RejectedRequest[];
   /** The lists and sorted sets that clients pop from, with the first and the last pop. */
   readonly popped?: readonly { readonly key: string; readonly fromMs: number; readonly untilMs: number }[];
+  /** The limits at which Redis commands were refused. */
+  readonly limits?: readonly LimitReport[];
+}
+
+export interface LimitReport {
+  readonly advice: string;
+  /** Since the start. */
+  readonly count: number;
+  readonly last: { readonly command: string; readonly atMs: number };
 }
 
 /** A span lasts until the next one starts. */

@@ -69,7 +69,13 @@ for (const [mode, count] of Object.entries({ "one node": 1, "three voters": 3 })
     };
     let delivered = 0;
     for (let ids = await read(); ids.length > 0; ids = await read()) {
-      t.deepEqual(await redis.xautoclaim("s", "g", "bob", 0, "0", "COUNT", 10_000, "JUSTID"), ["0-0", ids, []]);
+      // The delivery may have used the last free space. A claim then takes 250 records at a time, and its cursor names the next one.
+      for (let at = 0; at < ids.length;) {
+        const reply = (await redis.xautoclaim("s", "g", "bob", 0, at === 0 ? "0" : ids[at]!, "COUNT", 10_000, "JUSTID")) as [string];
+        const end = reply[0] === "0-0" ? ids.length : at + 250;
+        t.deepEqual(reply, [ids[end] ?? "0-0", ids.slice(at, end), []]);
+        at = end;
+      }
       t.deepEqual([await redis.expire("s", 3_600), await redis.xack("s", "g", ...ids)], [1, ids.length]);
       delivered += ids.length;
       if (delivered === records) t.is(await redis.xdel("s", ids[0]!), 1);

@@ -15,6 +15,7 @@ import type { Counters } from "./counters.ts";
 import type { Cursors } from "./cursors.ts";
 import type { KeyEvents } from "./pubsub/key-events.ts";
 import type { RecentPops } from "./recent-pops.ts";
+import type { Refusals } from "./refusals.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import type { Scripts } from "./scripting/scripts.ts";
 import type { Values } from "./values.ts";
@@ -42,6 +43,7 @@ export interface CommandContext {
   readonly pops: RecentPops;
   readonly counters: Counters;
   readonly cursors: Cursors;
+  readonly refusals: Refusals;
   readonly channels: Channels;
   readonly keyEvents: KeyEvents;
   readonly scripts: Scripts;
@@ -229,7 +231,8 @@ export function parseInteger(arg: Buffer): number {
   const text = arg.toString("latin1");
   const number = /^-?\d{1,16}$/.test(text) ? Number(text) : NaN;
   if (Number.isSafeInteger(number)) return number;
-  throw new CommandError("ERR value is not an integer or out of range: the maximum is 2^53 - 1");
+  const difference = /^-?\d{16,19}$/.test(text) ? ", not 2^63 - 1" : "";
+  throw new CommandError(`ERR value is not an integer or out of range: the maximum is 2^53 - 1${difference}`);
 }
 
 /** Throws CommandError. */

@@ -1,17 +1,9 @@
 /** SCAN cursors. Clients expect numbers, but the store resumes after a key, so the most recent cursors are mapped to keys. */
+import { isLinearizable } from "../../core/interface/remote.ts";
+import type { Keyspace } from "../../core/routing/keyspace.ts";
 import { CommandError } from "./reply.ts";
 
-export interface Cursors {
-  /** Returns a cursor that means "after this key", or "0" at the end of the scan. */
-  issue(after: string | undefined): string;
-  /** Returns the key to resume after; undefined for "0". Throws CommandError for an unknown cursor. */
-  resolve(cursor: string): string | undefined;
-  /** Undefined for an unknown cursor. */
-  find(cursor: string): string | undefined;
-  /** Remembers a cursor of another node, so that a scan goes on when the primary changes. */
-  adopt(cursor: string, after: string): void;
-}
-
+/** Each limit applies to the last cursors, and again to the older ones that were never used. */
 const CURSORS_MAX = 10_000;
 
 /** The name of a member can be as large as a value. */
@@ -20,35 +12,77 @@ const CHARS_MAX = 32 * 1024 * 1024;
 /** Keeps cursors within 14 digits. Some clients hold them as doubles, and Lua and PHP print no more digits of those. */
 const START_MAX = 2 ** 46;
 
-/** Numbers start at random, so that a cursor from another node or an earlier start is not mistaken for one of these. */
-export function createCursors(): Cursors {
-  const known = new Map<string, string>();
-  let last = Math.floor(Math.random() * START_MAX);
-  let chars = 0;
-  const adopt = (cursor: string, after: string): void => {
-    chars += after.length - (known.get(cursor)?.length ?? 0);
-    known.delete(cursor);
-    for (const [oldest, { length }] of known) {
-      if (known.size < CURSORS_MAX && chars <= CHARS_MAX) break;
-      known.delete(oldest);
-      chars -= length;
+interface Position {
+  readonly after: string;
+  isUsed: boolean;
+}
+
+/** Drops the oldest positions to stay within the limits. */
+class Positions {
+  readonly byCursor = new Map<string, Position>();
+  #chars = 0;
+
+  add(cursor: string, position: Position, onDropped?: (cursor: string, position: Position) => void): void {
+    this.delete(cursor);
+    this.#chars += position.after.length;
+    for (const [oldest, dropped] of this.byCursor) {
+      if (this.byCursor.size < CURSORS_MAX && this.#chars <= CHARS_MAX) break;
+      this.delete(oldest);
+      onDropped?.(oldest, dropped);
     }
-    known.set(cursor, after);
-  };
-  return {
-    adopt,
-    find: (cursor) => known.get(cursor),
-    issue(after) {
-      if (after === undefined) return "0";
-      adopt(String(++last), after);
-      return String(last);
-    },
-    resolve(cursor) {
-      if (cursor === "0") return undefined;
-      const after = known.get(cursor);
-      if (after === undefined)
-        throw new CommandError("ERR invalid cursor: it has expired, or came from another node or before a restart; start again with 0");
-      return after;
-    },
-  };
+    this.byCursor.set(cursor, position);
+  }
+
+  delete(cursor: string): void {
+    this.#chars -= this.byCursor.get(cursor)?.after.length ?? 0;
+    this.byCursor.delete(cursor);
+  }
+}
+
+export class Cursors {
+  readonly #recent = new Positions();
+  /** A slow scan keeps its place here, however many pages other scans read meanwhile. */
+  readonly #unused = new Positions();
+  /** Numbers start at random, so that a cursor from another node or an earlier start is not mistaken for one of these. */
+  #last = Math.floor(Math.random() * START_MAX);
+
+  /** Returns a cursor that means "after this key", or "0" at the end of the scan. */
+  issue(after: string | undefined): string {
+    if (after === undefined) return "0";
+    this.adopt(String(++this.#last), after);
+    return String(this.#last);
+  }
+
+  /** Remembers a cursor of another node, so that a scan goes on when the primary changes. */
+  adopt(cursor: string, after: string, isUsed = false): void {
+    this.#unused.delete(cursor);
+    this.#recent.add(cursor, { after, isUsed }, (oldest, position) => position.isUsed || this.#unused.add(oldest, position));
+  }
+
+  /** Undefined for an unknown cursor. */
+  find(cursor: string): string | undefined {
+    return (this.#recent.byCursor.get(cursor) ?? this.#unused.byCursor.get(cursor))?.after;
+  }
+
+  /** Like `find`, for a cursor that a client has sent. It stays valid for a retry. */
+  use(cursor: string): string | undefined {
+    const after = this.find(cursor);
+    if (after !== undefined) this.adopt(cursor, after, true);
+    return after;
+  }
+
+  /** Returns the key to resume after; undefined to begin. `key`: that of a collection. Throws CommandError. */
+  resolve(arg: Buffer, keyspace: Keyspace, key?: Buffer): string | undefined {
+    const cursor = arg.toString("latin1");
+    if (!/^\d{1,20}$/.test(cursor)) throw new CommandError("ERR invalid cursor");
+    const after = this.use(cursor);
+    // A scan may repeat keys, so it can start again. But a pool of connections to several nodes would do that for ever.
+    if (after !== undefined || cursor === "0" || scansAtOneNode(keyspace, key)) return after;
+    throw new CommandError("ERR invalid cursor: it has expired, or came from another node or before a restart; start again with 0");
+  }
+}
+
+function scansAtOneNode({ isOneServer, sources, kv }: Keyspace, key: Buffer | undefined): boolean {
+  const isAgreed = key !== undefined && isLinearizable(sources.of(String(key)));
+  return (isOneServer && !isAgreed) || kv.status().peers.length === 0;
 }

@@ -313,7 +313,7 @@ async function scan(store: CommandContext, [cursor, ...options]: readonly Buffer
     else throw syntaxError("SCAN takes MATCH, COUNT and TYPE");
   }
   if (limit < 1) throw syntaxError("COUNT must be at least 1");
-  const after = cursors.resolve(cursor!.toString("latin1"));
+  const after = cursors.resolve(cursor!, store.keyspace);
   const prefix = databasePrefix(database);
   const isOwn = await store.ownKeys?.();
   const page = await scanPage(store, pattern, after, Math.min(limit, PAGE.limit));

@@ -2,7 +2,7 @@
  * Increment commands. The store records the increment instead of the sum, so concurrent increments on two nodes both count after they
  * merge.
  */
-import { decimalOf, PLACES_MAX, textOfDecimal, type Decimal } from "../../core/policy/decimal.ts";
+import { floatIn, roundedFloat, textOfDecimal, type Decimal } from "../../core/policy/decimal.ts";
 import { ONE_KEY, parseInteger, type Command, type CommandContext } from "./command.ts";
 import { CommandError, wrongType } from "./reply.ts";
 import { keyOf } from "./values.ts";
@@ -18,7 +18,7 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     count: [2, 2],
     effect: "change",
     keys: ONE_KEY,
-    about: "Adds a decimal number, without rounding",
+    about: "Adds a decimal number, rounded to 20 places",
     run(store, [key, by]) {
       checkString(store, key!);
       return store.counters.addDecimal(keyOf(key!), floatOf(by!)).then(textOfDecimal);
@@ -52,14 +52,10 @@ function checkString({ values }: CommandContext, key: Buffer): void {
 
 /** Throws CommandError. */
 export function floatOf(arg: Buffer): Decimal {
-  // Redis accepts `.5`, `+5` and `5.` as numbers.
-  const text = arg
-    .toString("latin1")
-    .replace(/^\+/, "")
-    .replace(/^(-?)\./, "$10.")
-    .replace(/^(-?\d+)\.(?!\d)/, "$1");
-  const number = decimalOf(text);
+  const text = arg.toString("latin1");
+  const number = floatIn(text);
   if (number !== undefined) return number;
-  if (/^-?(?:inf(?:inity)?|nan)$/i.test(text)) throw new CommandError("ERR value is NaN or Infinity: no sum would produce a number");
-  throw new CommandError(`ERR value is not a valid float: at most ${PLACES_MAX} decimal places are allowed`);
+  if (/^[+-]?(?:inf(?:inity)?|nan)$/i.test(text)) throw new CommandError("ERR value is NaN or Infinity: no sum would produce a number");
+  if (roundedFloat(text) === undefined) throw new CommandError("ERR value is not a valid float");
+  throw new CommandError("ERR increment or decrement would overflow: the sum would be over 2^53 - 1");
 }

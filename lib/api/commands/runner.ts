@@ -9,6 +9,7 @@ import type { Replication } from "../../core/interface/replication.ts";
 import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
+import type { Log } from "../../core/ports.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import { nodeBackend } from "../../core/transactions/backend.ts";
 import type { KeyAccess } from "../../core/transactions/draft.ts";
@@ -19,11 +20,12 @@ import { createChannels, type CountSubscribers, type Publication } from "./pubsu
 import { checkArity, runRouted, type CommandContext } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
 import { Counters } from "./counters.ts";
-import { createCursors } from "./cursors.ts";
+import { Cursors } from "./cursors.ts";
 import { argumentsIn } from "./databases.ts";
 import { createKeyEvents } from "./pubsub/key-events.ts";
 import { unknownCommandMessage } from "./unsupported.ts";
 import { RecentPops } from "./recent-pops.ts";
+import { Refusals } from "./refusals.ts";
 import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts";
 import { fetchingFirst } from "./routing/fetch-first.ts";
 import { runForwarded } from "./routing/receive.ts";
@@ -50,6 +52,7 @@ export interface RunnerDeps extends Pick<CommandContext, "onBulkDeletion"> {
   readonly toPeers: (publication: Publication) => void;
   /** Counts the subscribers of channels on the other nodes. */
   readonly countAtPeers?: CountSubscribers;
+  readonly log?: Log;
 }
 
 export interface CommandRunner {
@@ -76,18 +79,18 @@ export function createCommandRunner({
   toPeers,
   countAtPeers,
   onBulkDeletion,
+  log,
 }: RunnerDeps): CommandRunner {
   const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
   const values = createValues(keys, policies);
   const backend = nodeBackend(kv, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key), pause: takeTurns }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
-  const cursors = createCursors();
   const store: CommandContext = {
     ...{ keyspace, replication, routed: fetchingFirst(createCommandRouting(keyspace), keyspace), watchNotes: new WatchNotes(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
-    ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors },
+    ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors: new Cursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },
-    ...{ valueBytesMax, nodeCommands: new Map(), onBulkDeletion },
+    ...{ valueBytesMax, nodeCommands: new Map(), onBulkDeletion, refusals: new Refusals(nowMs, log) },
   };
   return {
     store,

@@ -24,3 +24,8 @@ export function unknownCommandMessage(name: string): string {
     ? `ERR unknown command '${shown}': COMMAND lists the supported commands`
     : `ERR ${shown} is not supported: ${why}`;
 }
+
+export const SUBSCRIBED_MODE_HINT =
+  "a subscribed client can only send (P|S)SUBSCRIBE, (P|S)UNSUBSCRIBE, PING and QUIT, unless it uses RESP3 (HELLO 3)";
+
+export const ONLY_SENTINEL_HINT = "this port is only a Sentinel; use the address from SENTINEL GET-MASTER-ADDR-BY-NAME";

@@ -13,6 +13,9 @@
  */
 import type { Context } from "../../core/data/context.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
+import { keyFromBytes } from "../../core/data/layout.ts";
+import { ownerOf } from "../../core/data/reserved-keys.ts";
+import { OversizedError } from "../../core/store/capacity.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { REFUSED_AS_FULL } from "../../core/rows/disk-space.ts";
 import { faultOf, type FaultReason } from "../../core/wire/fault.ts";
@@ -72,6 +75,7 @@ interface Page {
 export class Pull {
   /** The error of the first entry that was rejected without aborting the repair. */
   refused: ConcordError | undefined;
+  oversizedKey: string | undefined;
   /** The size of the entries for which the disk had no space. */
   unstoredBytes = 0;
   /** An operator has overridden the removal guard: values that the peer no longer holds are dropped here too. */
@@ -295,6 +299,7 @@ export class Pull {
       if (error.message === REFUSED_AS_FULL) this.unstoredBytes += entry.key.length + entry.record.length;
       // A key that is here has concurrent values which fit on no node. It would not help to wait for those.
       if (error.message === REFUSED_AS_FULL || this.#store.read(entry.key).length === 0) this.#counts.refused++;
+      else if (error instanceof OversizedError) this.oversizedKey ??= keyFromBytes(ownerOf(entry.key));
     }
   }
 

@@ -503,7 +503,8 @@ export class Puller {
     if (result === "behind" && pull.mirror !== undefined) this.schedule(peer, pull.hasRewound, now);
     if (this.#options.isHub?.(peer) === true) this.#fullPause.onRepairEnded(pull.unstoredBytes, now);
     this.stalls.onEnded(peer, result, why ?? pull.refused?.message);
-    return [...refused, this.#ended({ peer, ...pull.counts, result, tookMs: now.monotonicMs - startedMs, endedMs: now.wallMs })];
+    const counts = { ...pull.counts, ...(pull.oversizedKey !== undefined && { oversizedKey: pull.oversizedKey }) };
+    return [...refused, this.#ended({ peer, ...counts, result, tookMs: now.monotonicMs - startedMs, endedMs: now.wallMs })];
   }
 
   #ended(receipt: Omit<RepairReceipt, "number">): Output {

@@ -12,7 +12,7 @@ import {
   type CollectionMember,
   type MemberChange,
 } from "../interface/collections.ts";
-import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO } from "../policy/decimal.ts";
+import { addDecimals, decimalOf, floatIn, isCountable, textOfDecimal, ZERO } from "../policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../policy/parts.ts";
 import { collect, type Steps } from "../steps.ts";
 import { checkGroupMember, copiedValue, isGroupMember, scoreOf } from "./groups/members.ts";
@@ -128,8 +128,8 @@ function streamMember(id: string, name: Buffer, value: Buffer): Held {
 }
 
 function sumOf(before: CollectionMember | undefined, by: number | string): string {
-  const number = before === undefined ? ZERO : decimalOf(before.value.toString("latin1"));
   const isWhole = typeof by === "number";
+  const number = before === undefined ? ZERO : (isWhole ? decimalOf : floatIn)(before.value.toString("latin1"));
   const field = before === undefined ? "" : `the property ${before.name.toString("utf8")}`;
   if (number === undefined || (isWhole && number.places > 0))
     throw new CollectionError(isWhole ? "not-an-integer" : "not-a-number", `${field} is not a ${isWhole ? "whole number" : "number"}`);

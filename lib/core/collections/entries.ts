@@ -14,7 +14,7 @@ import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.
 import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, ZERO } from "../policy/decimal.ts";
 import { CONTENT_TYPE_PREFIX } from "../policy/names.ts";
 import { increment, show, stored } from "../policy/policy.ts";
-import { COUNTER_TYPE, plainNumberIn, textOf, type Stored } from "../policy/stored.ts";
+import { asRounded, COUNTER_TYPE, plainNumberIn, textOf, type Stored } from "../policy/stored.ts";
 import { bufferOf, type Step } from "./changes.ts";
 import { decodeGroupMember, encodeGroupMember, joinStates, kindOf, scoreOf, type GroupState } from "./groups/members.ts";
 import { isHashed } from "./ids.ts";
@@ -125,10 +125,14 @@ function numberAfter(type: CollectionType, { change, before, after }: Step, held
   const text = textOf(memberContent(type, after!));
   const number = text.length > 100 ? undefined : decimalOf(text);
   if (number === undefined || !isCountable(number) || (type === "hash" && textOfDecimal(number) !== text)) return undefined;
-  const numbers = held.filter((sibling) => sibling.contentType === COUNTER_TYPE || plainNumberIn(sibling) !== undefined);
+  const read = (siblings: Siblings): Siblings =>
+    (isIncrement && type === "hash" ? siblings.map(asRounded) : siblings).filter(
+      (sibling) => sibling.contentType === COUNTER_TYPE || plainNumberIn(sibling) !== undefined,
+    );
+  const numbers = read(held);
   if (!isIncrement)
     return stored("counter", { contentType: "", value: Buffer.from(textOfDecimal(number)), held: numbers, read: undefined, dot, stamp });
-  const counted = numbers.length > 0 ? numbers : startingNumber(type, before);
+  const counted = numbers.length > 0 ? numbers : read(startingNumber(type, before));
   const shown = show("latest", counted, 0);
   const total = shown === undefined ? ZERO : decimalOf(textOf(shown));
   return total && increment(counted, dot, textOfDecimal(addDecimals(number, negative(total))));
@@ -139,7 +143,7 @@ function startingNumber(type: CollectionType, before: Held | undefined): Sibling
   if (before?.origin === undefined) return [];
   const { dots, stamp } = before.origin;
   const content = memberContent(type, { ...before, json: undefined });
-  return plainNumberIn(content) === undefined ? [] : [{ ...content, dot: dots[0]!, stamp, expiresAtMs: 0, writer: "", digest: "" }];
+  return [{ ...content, dot: dots[0]!, stamp, expiresAtMs: 0, writer: "", digest: "" }];
 }
 
 type Named = Sibling & { readonly name?: Buffer };

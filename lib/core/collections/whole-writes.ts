@@ -1,4 +1,5 @@
 /** Turns changes of members into writes of a hash or set that is stored as one value (whole.ts). */
+import { decimalOf } from "../policy/decimal.ts";
 import type { LocalWrite } from "../store/change.ts";
 import type { Plan, Step } from "./changes.ts";
 import { collectionJson, textOfBytes } from "./member-json.ts";
@@ -24,7 +25,7 @@ interface Expiry {
 /** Throws for any other type, with `why` as the reason. */
 export function wholeWritesOf({ steps, result }: Plan, why: string, { expiresAtMs, keptExpiryMs }: Expiry): WholeWrites {
   const parts = partsPolicyOf(result.type, why);
-  const writtenIds = new Set(steps.filter(({ change }) => change.kind !== "increment").map(({ id }) => id));
+  const writtenIds = new Set(steps.filter((step) => !staysIncrement(step)).map(({ id }) => id));
   const written = steps.filter(({ id }) => writtenIds.has(id));
   const counted = steps.filter(({ id }) => !writtenIds.has(id));
   const beforeCounting = new Map(counted.toReversed().map(({ id, before }) => [id, before]));
@@ -41,6 +42,11 @@ export function wholeWritesOf({ steps, result }: Plan, why: string, { expiresAtM
     increments: groupIncrements(counted).map((increments) => ({ contentType: "", value, expiresAtMs: 0, increments })),
     isIncrementOnly: written.length === 0 && counted.length > 0 && expiresAtMs === undefined,
   };
+}
+
+/** A float that had to be rounded is replaced by the sum. */
+function staysIncrement({ change, before }: Step): boolean {
+  return change.kind === "increment" && (before === undefined || decimalOf(before.value.toString("latin1")) !== undefined);
 }
 
 function rewrittenUnchanged({ before, after }: Step): NonNullable<Step["after"]>[] {

@@ -80,6 +80,8 @@ export interface RepairReceipt {
   readonly kept: number;
   /** The number of entries that this node lacks because it had no room for them. Concurrent values that fit on no node do not count. */
   readonly refused: number;
+  /** A key whose concurrent values fit on no node. It keeps the repair from completing. */
+  readonly oversizedKey?: string;
   /** Frame bytes received and sent, without HTTP overhead. `entryBytesIn` is the part of `bytesIn` taken by entries. */
   readonly bytesIn: number;
   readonly bytesOut: number;

@@ -28,6 +28,26 @@ export function decimalOf(text: string): Decimal | undefined {
   return number.places <= PLACES_MAX && textOfDecimal(number).length <= DIGITS_MAX + PLACES_MAX ? number : undefined;
 }
 
+const FLOAT = /^([+-]?)(?=\.?\d)(\d{0,400})(?:\.(\d{0,400}))?(?:[eE]([+-]?\d{1,3}))?$/;
+
+/**
+ * Rounds a float in any notation of Redis, such as `.5` or `1.3e-25`, to the places of a counter. Only increments may do that: `decimalOf`
+ * also reads scores, and decides how siblings merge.
+ */
+export function roundedFloat(text: string): string | undefined {
+  const [found, sign, whole = "", fraction = "", exponent = "0"] = FLOAT.exec(text) ?? [];
+  if (found === undefined) return undefined;
+  const excess = fraction.length - Number(exponent) - PLACES_MAX;
+  const scale = 10n ** BigInt(Math.abs(excess));
+  const units = excess > 0 ? (BigInt(whole + fraction) + scale / 2n) / scale : BigInt(whole + fraction) * scale;
+  return textOfDecimal(normalise(sign === "-" ? -units : units, PLACES_MAX));
+}
+
+/** The number in a value to which a float is added. */
+export function floatIn(text: string): Decimal | undefined {
+  return decimalOf(text) ?? decimalOf(roundedFloat(text) ?? "");
+}
+
 export function addDecimals(a: Decimal, b: Decimal): Decimal {
   if (a.places === 0 && b.places === 0) return { units: a.units + b.units, places: 0 };
   const places = Math.max(a.places, b.places);

@@ -21,7 +21,7 @@ import {
   writesIn,
   type Counter,
 } from "./counter.ts";
-import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
+import { addDecimals, decimalOf, isCountable, roundedFloat, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
 import { CONTENT_TYPE_PREFIX, type PartsPolicy, type PolicyName } from "./names.ts";
 import { heldDots, hasMoreThanHeld, seenList, TOKEN_DOTS_MAX, tooManyWriters } from "../data/token.ts";
 import {
@@ -131,15 +131,24 @@ export function fractionIn(value: Stored): Decimal | undefined {
 
 /** The value to store for an increment. `by` is a safe integer, or a decimal as text. */
 export function increment(held: Siblings, dot: Dot, by: number | string): Stored {
-  return storeCounter(addToCounter(counterOf(held) ?? EMPTY_COUNTER, dot, decimalOf(String(by))!));
+  return storeCounter(
+    addToCounter(counterOf(typeof by === "number" ? held : held.map(asRounded)) ?? EMPTY_COUNTER, dot, decimalOf(String(by))!),
+  );
 }
 
 /** Returns an error message if the increment is invalid. An integer increment requires an integer value. */
 export function incrementError(held: Siblings, by: number | string): string | undefined {
-  const counter = counterOf(held);
+  const counter = counterOf(typeof by === "number" ? held : held.map(asRounded));
   const total = counter && totalOf(counter);
   if (total === undefined || (typeof by === "number" && total.places > 0)) return notANumber(by);
   return sumProblem(total, by);
+}
+
+/** A float that a counter cannot hold, rounded. It keeps its dot, so nodes that increment it concurrently count it once. */
+export function asRounded(sibling: Sibling): Sibling {
+  if (sibling.value.length > NUMBER_BYTES_MAX || isStored(sibling) || plainNumberIn(sibling) !== undefined) return sibling;
+  const rounded = roundedFloat(numberTextIn(sibling));
+  return rounded === undefined ? sibling : { ...sibling, value: bytesOf(rounded) };
 }
 
 /** The message for a key to which this increment cannot be added. */
@@ -236,8 +245,12 @@ function readCounter(sibling: Sibling): Counter | undefined {
 /** The number that a value spells, whatever its media type. Many writers can only send text, and GET shows no difference. */
 export function plainNumberIn(value: Stored): Decimal | undefined {
   if (value.value.length > NUMBER_BYTES_MAX || isStored(value)) return undefined;
+  return decimalOf(numberTextIn(value));
+}
+
+function numberTextIn(value: Stored): string {
   const text = textOf(value);
-  return decimalOf(value.contentType === "" ? text.trim().replace(/^"(.*)"$/, "$1") : text);
+  return value.contentType === "" ? text.trim().replace(/^"(.*)"$/, "$1") : text;
 }
 
 interface StoredPartsFormat extends StoredFormat {

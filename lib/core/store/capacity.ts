@@ -40,13 +40,16 @@ export function checkWriteCapacity(kept: Siblings, value: Uint8Array, alongside:
   }
 }
 
+/** Only a client can end this refusal, by replacing some of the values. */
+export class OversizedError extends ConcordError {}
+
 /** Throws `overloaded` if the merged entry would be too large. */
 export function checkMergeCapacity(merged: Siblings): void {
-  if (merged.length > SIBLINGS_MAX) throw new ConcordError("overloaded", `the key holds over ${SIBLINGS_MAX} siblings`);
+  if (merged.length > SIBLINGS_MAX) throw new OversizedError("overloaded", `the key holds over ${SIBLINGS_MAX} siblings`);
   const bytes = merged.reduce((sum, { value }) => sum + value.length, 0);
   if (bytes > MERGED_BYTES_MAX) {
     const message = `the key's concurrent values would take ${bytes} bytes; the limit is ${MERGED_BYTES_MAX}: replace or delete some on the nodes that hold them`;
-    throw new ConcordError("overloaded", message);
+    throw new OversizedError("overloaded", message);
   }
 }
 

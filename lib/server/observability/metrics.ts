@@ -14,6 +14,7 @@ import type { KvStores } from "../../cluster/kv/kv-stores.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import type { RedisServer } from "../../api/redis/server.ts";
+import type { LimitRefusals } from "../../api/commands/refusals.ts";
 import type { MetricsText } from "../../api/http/operator.ts";
 import type { Family, Metrics, Sample } from "../../runtime/metrics.ts";
 import { createLoopLag, type LoopLag } from "./loop-lag.ts";
@@ -34,6 +35,7 @@ export interface MetricsDeps {
   readonly renewalFault: () => RenewalFault | undefined;
   readonly grpc: Pick<GrpcEndpoint, "counts">;
   readonly redis: Pick<RedisServer, "counts">;
+  readonly refusals: readonly LimitRefusals[];
   /** The metrics of the node's parts. */
   readonly families: readonly Family[];
   /** Undefined if no broker is configured. */
@@ -122,7 +124,7 @@ function clientMetrics({ server }: MetricsDeps): Family[] {
   ];
 }
 
-function redisMetrics({ redis, server }: MetricsDeps): Family[] {
+function redisMetrics({ redis, server, refusals }: MetricsDeps): Family[] {
   return [
     {
       kind: "counter",
@@ -132,6 +134,13 @@ function redisMetrics({ redis, server }: MetricsDeps): Family[] {
       read: () => (["read", "write", "other"] as const).map((kind) => ({ labels: { kind }, value: redis.counts[kind] })),
     },
     counter("concord_redis_refused_total", "Redis commands that returned an error.", () => redis.counts.refused),
+    {
+      kind: "counter",
+      name: "concord_redis_limit_refusals_total",
+      help: "Redis commands that were refused although Redis would accept them, by the limit that they met.",
+      labels: ["limit"],
+      read: () => refusals.map(({ limit, count }) => ({ labels: { limit }, value: count })),
+    },
     gauge("concord_redis_connections", "Open Redis protocol connections.", () => server.capacity.slots.redisClients.open),
   ];
 }

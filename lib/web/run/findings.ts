@@ -79,9 +79,10 @@ function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
   if (status.stopped !== undefined)
     findings.unshift({ what: `${name} is not accepting writes`, isBad: true, text: sentence(status.stopped) });
   findings.push(...slotFindings(name, status));
+  const limits = limitFindings(name, status, nowMs);
   // While its time is a guess, a node finds its own clock right.
   const clock = clockFindings(name, node.clockAheadMs ?? status.clock?.aheadMs);
-  return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...clock];
+  return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...limits, ...clock];
 }
 
 /** A refused connection means that the machine is reachable, so the network is not the cause. A missing flag names its own remedy. */
@@ -136,6 +137,15 @@ function rejectionFindings(name: string, { history }: NodeReport, nowMs: number)
   return [{ what: `${name} refused ${plural(refusals.length, "request")} in the last hour`, isBad: false, text }];
 }
 
+/** Applications often hide these errors, so the operator may learn of them only here. */
+function limitFindings(name: string, { history }: NodeReport, nowMs: number): Finding[] {
+  return (history?.limits ?? []).map(({ advice, count: times, last }) => ({
+    what: `${name} refused ${last.command}, which Redis would accept`,
+    isBad: false,
+    text: `${sentence(advice)} It has refused ${plural(times, "such command")} since its start, the last at ${clockTime(last.atMs, nowMs)}.`,
+  }));
+}
+
 function differences({ nodes }: Cluster): Finding[] {
   const { odd, forMs } = findOutliers(nodes);
   return odd.map((node): Finding => {
@@ -156,6 +166,8 @@ function progressOf({ status, address, isFull, refusedBytes }: ClusterNode, node
     const left = leftMs === undefined ? "" : `, about ${duration(Math.max(leftMs, 1_000))} left`;
     return `A repair is running: ${count(entriesIn)}${of} entries received, ${size(bytesIn)}${left}.`;
   }
+  if (nodes.some((node) => node.status?.attention.some((text) => text.includes("too large to merge"))))
+    return "No repair will complete until the key whose values are too large is overwritten.";
   if (status?.stalledRepairs !== undefined) return "Its repairs are stalled. See the node's log for the reason.";
   if (status?.attention.some((text) => text.startsWith("This node exchanges no data")) === true)
     return "It exchanges no data with some nodes, so no repair will help.";

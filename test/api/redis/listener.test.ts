@@ -84,7 +84,7 @@ test.serial("metrics count commands and connections", async (t) => {
   const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
   await roundTrip("SET a b\r\nGET a\r\nGET a\r\nPING\r\nNONSENSE\r\n", "supported commands\r\n");
   const { text } = await send(url, "GET", "/metrics");
-  const metrics = text.split("\n").filter((line) => line.startsWith("concord_redis_"));
+  const metrics = text.split("\n").filter((line) => /^concord_redis_(?!limit_refusals_total.* 0$)/.test(line));
   t.deepEqual(metrics, [
     'concord_redis_commands_total{kind="read"} 2',
     'concord_redis_commands_total{kind="write"} 1',

@@ -22,6 +22,12 @@ test("INFO counts keys, expiries and commands", async (t) => {
   t.regex(await send("CONFIG SET maxmemory-policy allkeys-lru"), /^-ERR CONFIG SET takes/);
 });
 
+test("INFO tells nodes apart by their run_id, which Nchan requires", async (t) => {
+  const clients = await Promise.all([0, 1].map(async () => connectLines(t, (await startTestNode(t)).port)));
+  const ids = await Promise.all([...clients, ...clients].map(async (send) => /^run_id:([0-9a-f]{40})\r$/m.exec(await send("INFO"))![1]));
+  t.deepEqual([new Set(ids).size, ids[0]], [2, ids[2]]);
+});
+
 test("INFO counts the expiries of a large database in the background", async (t) => {
   const { port, kv } = await startTestNode(t);
   const value = Buffer.from("1");

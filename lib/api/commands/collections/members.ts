@@ -234,7 +234,9 @@ const SMALL_MEMBERS_MAX = 128;
 export function scanCommand(type: CollectionType, name: string, without?: string, valueOf?: (member: CollectionMember) => Reply): Command {
   const usage = `key cursor [MATCH pattern] [COUNT count]${without === undefined ? "" : ` [${without}]`}`;
   const head: Head = [name, usage, [2, without === undefined ? 6 : 7], "Returns a page of members and the next cursor"];
-  return readCommand(type, head, (collection, [cursor, ...options], { cursors }) => {
+  const run: Command["run"] = (store, [key, cursor, ...options]) => {
+    const { cursors, keyspace } = store;
+    const collection = readCollection(store, type, key!);
     let pattern: KeyPattern | undefined;
     let limit = 10;
     let shown = valueOf;
@@ -250,7 +252,7 @@ export function scanCommand(type: CollectionType, name: string, without?: string
       else limit = Math.min(parseIndex(value), PAGE_MEMBERS_MAX);
     }
     if (limit < 1) throw syntaxError("COUNT must be at least 1");
-    const after = cursors.resolve(cursor!.toString("latin1"));
+    const after = cursors.resolve(cursor!, keyspace, key);
     const isSmall = after === undefined && collection.count <= SMALL_MEMBERS_MAX;
     const min = after === undefined ? undefined : { at: Buffer.from(after, "latin1"), isExclusive: true };
     const { members, isLast } = firstPage(
@@ -261,7 +263,8 @@ export function scanCommand(type: CollectionType, name: string, without?: string
     const next = isLast ? undefined : members.at(-1)!.name.toString("latin1");
     const matching = page.filter((member) => pattern?.matches(nameOfBytes(member.name)) !== false);
     return [cursors.issue(next), matching.flatMap((member) => (shown === undefined ? [member.name] : [member.name, shown(member)]))];
-  });
+  };
+  return { ...describe(head), effect: "read", keys: ONE_KEY, run };
 }
 
 function firstPage(

@@ -30,7 +30,7 @@ export function isScan({ name }: Command): boolean {
 /** Keeps the cursors of this node's clients here too, because the next primary does not know them. */
 async function forwardScan(source: Source, store: CommandContext, command: Command, args: Args): Promise<Reply> {
   const cursor = String(args[command.name === "SCAN" ? 0 : 1]);
-  const about = { watched: undefined, scan: { cursor, after: store.cursors.find(cursor) } };
+  const about = { watched: undefined, scan: { cursor, after: store.cursors.use(cursor) } };
   const reply = unlessError(await send(source, store, [{ command, args }], about, { isWrite: false }));
   const [next, page, after] = reply as readonly [string, Reply, string | null];
   if (after !== null) store.cursors.adopt(next, after);

@@ -29,6 +29,9 @@ const MS_PER_DELETED_KEY = 0.5;
 /** Up to this running time, a script shares commits with scripts on other keys. */
 const QUICK_MS = 10;
 
+/** A script can make up any number of command names. */
+const ERRORS_MAX = 100;
+
 /** Connection commands that Redis allows in scripts. They are not in the shared table. */
 const CONNECTION_COMMANDS: CommandTable = new Map(
   [
@@ -119,14 +122,17 @@ async function evaluate(
     if (script === undefined) throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
     if (role === "ro" && script.writes === true) throw new CommandError("ERR Can not execute a script with write flag using *_ro command.");
     const mayWrite = role === "rw" && script.writes !== false;
-    const context: CallContext = { draft: { ...draft, isInScript: true }, commands, mayWrite, budget };
+    const context: CallContext = { draft: { ...draft, isInScript: true }, commands, mayWrite, budget, errors: new Map() };
     const job = ["run", script.sha1, words.slice(0, keyCount), words.slice(keyCount)] as const;
     const value = await thread
       .run(job, script.code, budget, (call) => runCall(context, call))
       .finally(() => (script.isQuick = unspent.timeMs - budget.timeMs + budget.earnedMs < QUICK_MS));
     if (context.elsewhere !== undefined) throw context.elsewhere;
     charge(budget, value);
-    return toReply(value);
+    const reply = toReply(value);
+    // The client's connection sees only an error that the script has not caught.
+    if (!(reply instanceof CommandError)) for (const [name, error] of context.errors) store.refusals.note(name, error);
+    return reply;
   };
   let stopped: StoppedError | undefined;
   const body = async (shared: CommandContext): Promise<Reply> => {
@@ -149,6 +155,8 @@ interface CallContext {
   readonly commands: CommandTable;
   readonly mayWrite: boolean;
   readonly budget: Budget;
+  /** The last error of each command. */
+  readonly errors: Map<string, CommandError>;
   /** The script has used a key that is not in its draft. It runs to its end, because an abort restarts the thread, and is then discarded. */
   elsewhere?: ConcordError;
 }
@@ -182,6 +190,7 @@ async function runCall(context: CallContext, words: readonly string[]): Promise<
     if (error instanceof ConcordError && error.code === "too-large") throw aborted(error.message);
     const commandError = toCommandError(error);
     if (commandError === undefined) throw error;
+    if (context.errors.size < ERRORS_MAX) context.errors.set(name.slice(0, 40), commandError);
     return toValue(commandError);
   } finally {
     const earnedMs = (own.deletedKeys - deletedKeys) * MS_PER_DELETED_KEY;
