@@ -153,7 +153,7 @@ test("a disk failure stops the node with one clear log line; reads continue and 
   await put(node, "k", 1);
   failing = true;
   const { status, json } = await put(node, "k", 2);
-  t.deepEqual([status, json], [507, { error: "the disk that holds /d has no room" }]);
+  t.deepEqual([status, json], [504, { error: "the write may or may not be stored: the disk that holds /d has no room" }]);
   t.is((await node.failed).message, "the disk that holds /d has no room");
   t.deepEqual(node.lines, ["this node has stopped: the disk that holds /d has no room"]);
   t.is(await read(node, "k"), 1);

@@ -90,7 +90,7 @@ export function createCalls(deps: GrpcDeps): Calls {
       const body = isStreaming ? request.body : counted(request.body as AsyncIterable<Uint8Array>, reading);
       const begin = async (): Promise<void> => {
         const isOpen = OPEN_SERVICES.includes(handler.service);
-        const problem = streams > STREAMS_MAX ? TOO_MANY_STREAMS : isOpen ? undefined : readAccessError(caller);
+        const problem = isStreaming && streams > STREAMS_MAX ? TOO_MANY_STREAMS : isOpen ? undefined : readAccessError(caller);
         if (problem === undefined && !isOpen && !gate.isOpen) await gate.opened;
         const response = await handler({ ...request, body: problem === undefined ? body : failing(problem) });
         await universalResponseToNodeResponse({ ...response, body: withReadableMessage(response) }, outgoing);

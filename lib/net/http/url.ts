@@ -91,3 +91,8 @@ function badEncoding(problem: string): HttpError {
 function badUrl(problem: string, status = 400): HttpError {
   return new HttpError(status, problem, { field: "URL" });
 }
+
+/** Follows the route table, which the listener cannot ask while a request waits for the node's start. Peers judge outcomes themselves. */
+export function isClientWrite(method: string | undefined, url = "/"): boolean {
+  return method !== "GET" && method !== "HEAD" && !/^\/(?:peer(?:\/|$)|v1\/read$)/.test(pathOf(url));
+}

@@ -1,7 +1,9 @@
 /** The open HTTP/1.1 connections: what each waits for (deadlines.ts), and how it is closed. */
-import type { ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
 import { EXPIRED } from "../../core/interface/requester.ts";
+import { errorFormatOf, HttpError } from "../http/errors.ts";
+import { isClientWrite } from "../http/url.ts";
 import { TOOK_TOO_LONG, type Deadlines, type Pausable, type Wait, type Watched } from "./deadlines.ts";
 import { endWithError } from "./parser-error.ts";
 
@@ -60,9 +62,15 @@ class Connection implements Watched {
 
   expire(reason: Wait["reason"]): void {
     if (reason === "body") timeOut(this.#server, this.#socket);
-    // Directly to the socket, because the handler may still use the response object later.
-    else if (reason === "handler" && this.#socket.writable) endWithError(this.#socket, 503, "Service Unavailable", TOOK_TOO_LONG);
+    else if (reason === "handler" && this.#socket.writable) this.#giveUp(this.response!.req);
     else this.#socket.destroy();
+  }
+
+  /** Answers directly on the socket, because the handler may still use the response object later. */
+  #giveUp({ method, url = "/" }: IncomingMessage): void {
+    if (isClientWrite(method, url)) endWithError(this.#socket, "Gateway Timeout", new HttpError(504, TOOK_TOO_LONG), errorFormatOf(url));
+    // Without Retry-After, which would tell a peer that its forwarded write has not run.
+    else endWithError(this.#socket, "Service Unavailable", new HttpError(503, TOOK_TOO_LONG));
   }
 }
 

@@ -37,6 +37,7 @@ export interface Deadlines {
   stop(): void;
 }
 
+/** The handler goes on. So a write gets this with 504, because 503 would invite a retry. */
 export const TOOK_TOO_LONG = "the request took too long; what it wrote, if anything, may be stored";
 
 const CHECK_EVERY_MS = 1_000;

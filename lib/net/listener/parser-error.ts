@@ -1,6 +1,7 @@
 /** Responds to requests that Node's parser rejects or that arrive too slowly. Node alone would send a status without an explanation. */
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { formatError, HttpError, type ErrorFormat } from "../http/errors.ts";
 import { ENCODING_ADVICE, targetBytesMax } from "../http/url.ts";
 
 /** The size limit for the request line and the headers together. This is Node's default. */
@@ -30,15 +31,15 @@ export function respondToParserError(error: ParserError, socket: Socket, current
     return undefined;
   }
   const [status, phrase, message] = describeError(error, socket);
-  endWithError(socket, status, phrase, message);
+  endWithError(socket, phrase, new HttpError(status, message));
   return status;
 }
 
-export function endWithError(socket: Socket, status: number, phrase: string, message: string): void {
-  const body = `{"error":${JSON.stringify(message)}}`;
+export function endWithError(socket: Socket, phrase: string, error: HttpError, format: ErrorFormat = "error"): void {
+  const { text: body, headers } = formatError(error, format);
   const head = [
-    `HTTP/1.1 ${status} ${phrase}`,
-    "content-type: application/json",
+    `HTTP/1.1 ${error.status} ${phrase}`,
+    `content-type: ${headers["content-type"]}`,
     `content-length: ${Buffer.byteLength(body)}`,
     "connection: close",
   ];

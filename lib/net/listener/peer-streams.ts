@@ -13,6 +13,7 @@ import { arrivalMsMax } from "../../core/wire/slow-links.ts";
 import type { FetchApp, StreamHandler } from "./app.ts";
 import { decodeEnvelope, encodeEnvelope, ENVELOPE_BYTES_MAX, STREAM_PATH, STREAM_REQUESTS_MAX } from "../../core/wire/stream.ts";
 import { MeteredResponse, type Meter } from "./meter.ts";
+import { HttpError } from "../http/errors.ts";
 import { endWithError, HEADERS_BYTES_MAX } from "./parser-error.ts";
 
 export interface PeerStreamsOptions {
@@ -110,7 +111,7 @@ export class PeerStreams {
 }
 
 function refuse(socket: Socket, status: number, message: string): void {
-  endWithError(socket, status, STATUS_CODES[status] ?? "", message);
+  endWithError(socket, STATUS_CODES[status] ?? "", new HttpError(status, message));
 }
 
 class Connection {

@@ -253,3 +253,20 @@ test("shutdown finishes the running call, and sends streaming clients to another
   t.deepEqual(statuses, ["SERVING", "NOT_SERVING"]);
   t.is(await codeOf(kv.call("Get", { key: "k" })), "UNAVAILABLE");
 });
+
+longTest("streams over the limit are refused, and unary calls beside them are not", async (t) => {
+  const node = await startTestNode(t);
+  const sessions = [1, 2, 3].map(() => connect(node.url));
+  t.teardown(() => sessions.forEach((session) => session.destroy()));
+  const headers = { ":method": "POST", ":path": "/clusterpb.ClusterNode/StreamCommand", "content-type": "application/grpc" };
+  const { call } = kvStore(t, node);
+  await call("Put", { key: "k", value: "v" });
+  // A refused stream counts until it has closed.
+  const refusals: unknown[] = [];
+  for (let at = 0; at < 205; at++) {
+    const stream = sessions[at % 3]!.request(headers).resume();
+    stream.on("error", () => undefined).on("trailers", (trailers) => refusals.push(trailers["grpc-status"]));
+  }
+  await until("a refusal", () => refusals.length > 0);
+  t.deepEqual([refusals[0], await codeOf(call("Get", { key: "k" }))], [String(status.UNAVAILABLE), "OK"]);
+});

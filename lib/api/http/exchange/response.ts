@@ -7,6 +7,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { HttpContext } from "./context.ts";
 import { errorFormatOf, formatError, type HeaderValues, type HttpError } from "../../../net/http/errors.ts";
+import { isClientWrite } from "../../../net/http/url.ts";
 import { closings } from "../../../runtime/turns.ts";
 
 /** Larger bodies are written in chunks of this size, so that the listener can tell a slow reader from a stalled one. */
@@ -17,7 +18,7 @@ export const JSON_HEADERS = { "content-type": "application/json" } as const;
 /** Throws HttpError if too many large bodies are unread. */
 export function respond(c: HttpContext, body: string | Uint8Array, status = 200, headers: HeaderValues = {}): Response {
   const bytes = Buffer.byteLength(body);
-  if (status < 400) c.get("unread")?.add(bytes, c.env.outgoing);
+  if (status < 400) c.get("unread")?.add(bytes, c.env.outgoing, isClientWrite(c.req.method, c.env.mount?.url ?? c.env.incoming.url));
   const init = { status, headers: { ...headers, "content-length": String(bytes) } };
   if (bytes <= CHUNK_BYTES) return new Response(body as string | Uint8Array<ArrayBuffer>, init);
   return new Response(inChunks(streamOf(typeof body === "string" ? Buffer.from(body) : body), c.env.outgoing), init);

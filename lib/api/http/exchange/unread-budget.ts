@@ -13,10 +13,12 @@ export class UnreadBudget {
   #total = 0;
 
   /** Holds the bytes until the response closes. Throws HttpError when the budget is used up. A single body is always allowed. */
-  add(bytes: number, outgoing: Outgoing): void {
+  add(bytes: number, outgoing: Outgoing, isWrite = false): void {
     // A destroyed response emits no further "close" event.
     if (bytes < LARGE_BYTES || outgoing.destroyed) return;
-    if (this.#total > 0 && this.#total + bytes > UNREAD_BYTES_MAX) {
+    // A write has already happened, so its response gets more room, and a status that clients do not retry.
+    if (this.#total > 0 && this.#total + bytes > (isWrite ? 2 : 1) * UNREAD_BYTES_MAX) {
+      if (isWrite) throw new HttpError(504, "the request has run, but too many large responses are being read to send its result");
       throw new HttpError(503, "too many large responses are being read; try again", { headers: RETRY });
     }
     const before = this.#held.get(outgoing) ?? 0;

@@ -1,10 +1,11 @@
 /**
  * The HTTP/2 server, with or without TLS. Node implements the protocol and its limits on endless headers, reset floods and invalid frames.
  */
-import { constants, createServer, type Http2Session } from "node:http2";
+import { constants, createServer, type Http2Session, type ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { EXPIRED } from "../../../core/interface/requester.ts";
+import { isClientWrite } from "../../http/url.ts";
 import type { Refuse, Slots } from "../capacity.ts";
 import { TOOK_TOO_LONG, type Deadlines, type Wait, type Watched } from "../deadlines.ts";
 import type { OldRequests } from "../old-requests.ts";
@@ -14,7 +15,7 @@ export interface Http2Options {
   readonly deadlines: Deadlines;
   readonly oldRequests: OldRequests;
   /** Sends an error response instead of the app. */
-  readonly refuse: (incoming: Http2Request, outgoing: Http2Response, status: 408 | 431 | 503, message: string) => void;
+  readonly refuse: (incoming: Http2Request, outgoing: Http2Response, status: 408 | 431 | 503 | 504, message: string) => void;
   readonly headersBytesMax: number;
   /** The concurrent requests of all connections. */
   readonly requests: Slots;
@@ -57,12 +58,27 @@ class Session implements Watched {
   begun = 0;
   ended = 0;
   readonly #session: Http2Session;
+  /** The progress of each open stream, oldest first. */
+  readonly #queue: { steps: number }[] = [];
   #pings = 0;
   #pongs = 0;
 
   constructor(session: Http2Session, socket: Socket) {
     this.#session = session;
     this.socket = socket;
+  }
+
+  /** Node 24 sends responses in the order of their requests. So a stream also makes progress while an older one does. */
+  follow(stream: ServerHttp2Stream): { readonly steps: number } {
+    const own = { steps: 0 };
+    const queue = this.#queue;
+    const step = (): void => queue.slice(queue.indexOf(own)).forEach((progress) => progress.steps++);
+    queue.push(own);
+    stream.on("drain", step).once("close", () => {
+      step();
+      queue.splice(queue.indexOf(own), 1);
+    });
+    return own;
   }
 
   wait(): Wait {
@@ -103,7 +119,7 @@ export function createHttp2(options: Http2Options): Http2Server {
     open.add(outgoing);
     session.begun++;
     requests.open++;
-    outgoing.stream.once("close", deadlines.watch(watchStream(incoming, outgoing, refuse))).once("close", () => {
+    outgoing.stream.once("close", deadlines.watch(watchStream(incoming, outgoing, session, refuse))).once("close", () => {
       open.delete(outgoing);
       session.ended++;
       requests.open--;
@@ -140,13 +156,12 @@ export function createHttp2(options: Http2Options): Http2Server {
   };
 }
 
-function watchStream(incoming: Http2Request, outgoing: Http2Response, refuse: Http2Options["refuse"]): Watched {
+function watchStream(incoming: Http2Request, outgoing: Http2Response, session: Session, refuse: Http2Options["refuse"]): Watched {
   const { stream } = outgoing;
-  let drains = 0;
-  stream.on("drain", () => drains++);
+  const own = session.follow(stream);
   return {
     wait() {
-      if (stream.writableLength > 0) return { reason: "reader", progress: drains - stream.writableLength, mayPause: outgoing.mayPause };
+      if (stream.writableLength > 0) return { reason: "reader", progress: own.steps - stream.writableLength, mayPause: outgoing.mayPause };
       if (outgoing.isStreamingCall) return { reason: "nothing", progress: 0 };
       if (stream.state.remoteClose === 0) return { reason: "body", progress: 0, bytes: incoming.bytesReceived };
       return { reason: outgoing.headersSent ? "nothing" : "handler", progress: 0, bytes: incoming.bytesReceived };
@@ -154,7 +169,7 @@ function watchStream(incoming: Http2Request, outgoing: Http2Response, refuse: Ht
     expire(reason) {
       if (outgoing.headersSent) stream.close(constants.NGHTTP2_CANCEL);
       else if (reason === "body") refuse(incoming, outgoing, 408, "the request took too long to arrive");
-      else refuse(incoming, outgoing, 503, TOOK_TOO_LONG);
+      else refuse(incoming, outgoing, isClientWrite(incoming.method, incoming.url) ? 504 : 503, TOOK_TOO_LONG);
     },
   };
 }

@@ -81,6 +81,14 @@ test("a handler that never responds results in 503", async (t) => {
   t.regex((json as { error: string }).error, /took too long/);
 });
 
+test("a write whose handler never responds has an unknown outcome, and a read or a peer's request does not", async (t) => {
+  const url = await start(t, (incoming) => incoming.resume());
+  const [write, ...others] = await Promise.all(["/v1/batch", "/v1/read", "/peer/ring/forward"].map((path) => send(url, "POST", path)));
+  t.like(write, { status: 504, json: { type: "/docs#unknown-outcome" } });
+  for (const { headers } of [write!, ...others]) t.is(headers["retry-after"], undefined);
+  for (const { status } of others) t.is(status, 503);
+});
+
 test("a large body gives its handler more time", async (t) => {
   let outgoing: ServerResponse | undefined;
   const url = await start(t, (incoming, response) => {
