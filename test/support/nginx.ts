@@ -17,7 +17,9 @@ export function shippedConfiguration(name: string): Promise<string> {
 export async function startNginx(t: Teardown, site: string, port: number): Promise<() => Promise<void>> {
   const folder = await temporaryFolder(t);
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${folder}/${name};`).join("");
-  const config = `daemon off; master_process off; pid ${folder}/pid; events {} http { access_log off; ${paths}\n${site} }`;
+  // In a user namespace, root is the only user.
+  const user = process.getuid?.() === 0 ? "user root;" : "";
+  const config = `${user} daemon off; master_process off; pid ${folder}/pid; events {} http { access_log off; ${paths}\n${site} }`;
   await writeFile(join(folder, "nginx.conf"), config);
   const nginx = spawn(needTool("nginx"), ["-e", join(folder, "log"), "-c", join(folder, "nginx.conf")], { stdio: "inherit" });
   const stop = async (): Promise<void> => {
@@ -28,7 +30,7 @@ export async function startNginx(t: Teardown, site: string, port: number): Promi
   return stop;
 }
 
-async function isListening(port: number): Promise<boolean> {
+export async function isListening(port: number): Promise<boolean> {
   const socket = connect(port, "127.0.0.1");
   try {
     await once(socket, "connect");

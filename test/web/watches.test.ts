@@ -15,7 +15,7 @@ async function behindNginx(t: ExecutionContext, nodePort: number): Promise<strin
   const example = (await shippedConfiguration("nginx.conf"))
     .replace(/(?: *server n\d.*\n)+/, `server 127.0.0.1:${nodePort};\n`)
     .replace("443 ssl", `127.0.0.1:${port}`)
-    .replace("https://concord", "http://concord")
+    .replaceAll("https://concord", "http://concord")
     .replace("/etc/concord/store.crt", cert)
     .replace("/etc/concord/store.key", key)
     .replace("/etc/concord/ca.crt", ca);
