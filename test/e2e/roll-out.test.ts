@@ -108,6 +108,25 @@ test.serial("both ends name a proxy's limit, until it is raised", async (t) => {
   for (const node of [hub, spoke]) await shows(doctor, node, /No problems found/);
 });
 
+test.serial("a shop names a proxy that buffers its slow uploads, until that is turned off", async (t) => {
+  const { hub, shop, link, proxy, shows, run } = await rollOut(t, 15);
+  const stop = await proxy((site) => site.replace("proxy_request_buffering off;", ""));
+  await start(hub);
+  const spoke = await start(await shop("shop1"));
+  await shows(members, hub, /shop1 .* in sync/);
+  link.open({ kilobits: 200 });
+  await put(spoke, "large", randomBytes(MIB));
+  await shows(doctor, spoke, /A proxy in front of \S+ has held a request .* proxy_request_buffering off/);
+  t.is(spoke.lines.filter((line) => line.includes("proxy_request_buffering")).length, 1);
+  await shows(doctor, hub, /A proxy refuses large requests from shop1/);
+  t.notRegex((await run(doctor, hub)).stdout, /next pings/);
+  link.open({});
+  await stop();
+  await proxy();
+  await arrival(hub, "large");
+  for (const node of [hub, spoke]) await shows(doctor, node, /No problems found/);
+});
+
 test.serial("after a theft, a new key shuts the thief out at once, and the hub names the shops that still lack it", async (t) => {
   const { hub, hubKey, keyOf, shop, proxy, shows, run } = await rollOut(t, 30);
   await proxy();

@@ -12,7 +12,7 @@ import { ReplayWindow } from "./replay-window.ts";
 import { responseMac, NAME_BYTES, readAuthorization, requestMac, sameMac, type RequestLine } from "./signature.ts";
 
 /** Longer than a request normally waits for a connection and a response. An older request just has to be signed again. */
-const WINDOW_MS = 30_000;
+export const SIGNATURE_MS = 30_000;
 
 /** The maximum number of sessions within a minute. Each peer has one session per node, which takes about 300 bytes. */
 const SENDERS_MAX = 1_024;
@@ -65,7 +65,7 @@ export class Verifier {
     if (key === undefined) return { kind: "stranger" };
     const signed = { seal: sealOf(key, mac), isKeyValid: () => this.#keys().some((each) => each.equals(key)) };
     const nowMs = this.#nowMs();
-    const isFresh = claim.base === this.#base && Math.abs(nowMs - claim.timeMs) <= WINDOW_MS;
+    const isFresh = claim.base === this.#base && Math.abs(nowMs - claim.timeMs) <= SIGNATURE_MS;
     if (!isFresh) return this.#challenge(signed, nowMs);
     const sender = this.#senderOf(claim.session, nowMs);
     if (sender === undefined) return { kind: "full", ...signed };
@@ -91,7 +91,7 @@ export class Verifier {
 
   /** A request may be dated one window ahead and then stays valid for another window, so sessions are kept for two. */
   #dropExpired(nowMs: number): void {
-    for (const [session, { lastMs }] of this.#senders) if (nowMs - lastMs > 2 * WINDOW_MS) this.#senders.delete(session);
+    for (const [session, { lastMs }] of this.#senders) if (nowMs - lastMs > 2 * SIGNATURE_MS) this.#senders.delete(session);
   }
 }
 

@@ -54,7 +54,7 @@ export interface TransportListeners {
   /** The peer has closed an idle connection, as an exiting process does. */
   hungUp?(to: string): void;
   /** A request has got a response, possibly from a proxy. */
-  responded?(to: string, status: number, sentBytes: number): void;
+  responded?(to: string, status: number, sentBytes: number, tookMs: number): void;
   /** Whether the peer is known to support only the base protocol, so that it is sent no frames. */
   isBasePeer?(to: string): boolean;
   /** Passes on a message for such a peer, or one that has found no `/peer` route. */
@@ -165,10 +165,11 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
     const timeout = new IdleTimeout(options.timeoutMs + (sent.waitMs ?? 0), onMoving);
     const send = async (request: Exchange): Promise<SignedResponse & Paged> => {
       const sender = peer.hasRefused === true && options.id !== undefined ? { [SENDER_HEADER]: options.id() } : {};
+      const sentMs = performance.now();
       const response = await sendOnce(peer, { ...request, headers: { ...request.headers, ...sender } }, timeout);
       // A signed 401 is only a challenge.
       peer.hasRefused = response.status === 403 || (response.status === 401 && response.seal === "");
-      listeners?.responded?.(peer.address, response.status, request.body?.length ?? 0);
+      listeners?.responded?.(peer.address, response.status, request.body?.length ?? 0, performance.now() - sentMs);
       return response;
     };
     try {

@@ -60,7 +60,7 @@ export function createLinks({ node, httpLinks, keyspace, broker, log, isFilling 
     unreachable: (to, why) => reversePolling.unreachable(to, why),
     hungUp: (to) => node.hungUp(to),
     moving: (to, exchange, received) => node.moving(to, exchange, received),
-    responded: (to, status, sentBytes) => proxyLimits.onResponse(to, status, sentBytes),
+    responded: (...response) => proxyLimits.onResponse(...response),
     isBasePeer: (to) => basePeers.isBase(to),
     // A peer that uses reverse polls is unreachable, so the server at its address is something else.
     sendToBasePeer(to, message) {
