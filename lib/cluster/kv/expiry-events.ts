@@ -1,13 +1,15 @@
 /**
  * Tells watchers that a collection has expired when reads begin to hide it. Its entries stay until their removal is proven safe
  * (expiry/collection-sweep.ts), which waits for absent members. Their removal causes an event only if none was sent here.
+ *
+ * So it is with a string whose writer has not removed it in time. Other nodes remove that only after an hour (core/store/expiry.ts).
  */
 import { scoreChars, SCORE_BYTES } from "../../core/collections/ids.ts";
 import { DUE, typeCount } from "../../core/collections/rows.ts";
 import type { KeyState } from "../../core/collections/state.ts";
-import type { EntryKey } from "../../core/data/layout.ts";
+import { expiryAfter, keyOfRow, type EntryKey } from "../../core/data/layout.ts";
 import type { KvEvent } from "../../core/interface/kv.ts";
-import type { Clock, StorageKey } from "../../core/ports.ts";
+import type { Clock, StorageKey, StoragePage } from "../../core/ports.ts";
 import { readPastDamage } from "../../core/rows/walk.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../core/store/expiry.ts";
 import type { Later } from "./kv-repairs.ts";
@@ -20,11 +22,23 @@ const SLICE_KEYS = 256;
 /** While clients keep writing, summaries never match. A primary that has been in touch for this long has delivered its older writes. */
 const DELIVERY_MS = 15_000;
 
-/** Bounds the memory while a peer is down. Further collections get their event when they are removed. */
+/** Bounds the memory while a peer is down. Further keys get their event when they are removed. Strings count apart from collections. */
 const REPORTED_MAX = 250_000;
+
+/** A writer in reach has pushed its removal, or an extension, by then. */
+const STRING_DELAY_MS = 5_000;
 
 /** In each tick. */
 const WAITING_EXAMINED_MAX = 128;
+
+/** Keys by their deadlines. */
+interface Index {
+  readonly rowsAfter: (ms: number) => StorageKey;
+  readonly keyOf: (row: StoragePage["rows"][number]) => EntryKey;
+}
+
+const COLLECTIONS: Index = { rowsAfter: (ms) => DUE + scoreChars(ms + 1), keyOf: ({ key }) => key.slice(DUE.length + SCORE_BYTES) };
+const STRINGS: Index = { rowsAfter: expiryAfter, keyOf: ({ value }) => keyOfRow(value) };
 
 interface Deps {
   readonly node: Node;
@@ -36,12 +50,18 @@ interface Deps {
   /** Undefined unless the key is here, and has a deadline that has passed and nothing to show. */
   readonly expiredStateOf: (key: EntryKey) => KeyState | undefined;
   readonly report: (state: KeyState) => void;
+  /** Whether the key is here, is no collection, and stores only expired values. */
+  readonly isExpiredString: (key: EntryKey) => boolean;
+  /** Reports what reads show, if a deadline up to this time has changed that. */
+  readonly reportString: (key: EntryKey, untilMs: number) => boolean;
 }
 
 export class ExpiryEvents {
   readonly #deps: Deps;
   /** Collections that have had their event and await removal. */
   readonly #reported = new Set<EntryKey>();
+  readonly #reportedStrings = new Set<EntryKey>();
+  #stringsUntilMs: number;
   /** Deadlines from before the start are left to the removal, because peers may have extended them since. */
   #examinedUntilMs: number;
   /** The last tick without a primary, in monotonic time. */
@@ -52,22 +72,25 @@ export class ExpiryEvents {
   constructor(deps: Deps) {
     this.#deps = deps;
     this.#examinedUntilMs = deps.clock.now().wallMs;
+    this.#stringsUntilMs = this.#examinedUntilMs;
   }
 
   /** If so, all events must pass `admits`, even while nobody watches. */
   get hasReported(): boolean {
-    return this.#reported.size > 0;
+    return this.#reported.size + this.#reportedStrings.size > 0;
   }
 
   /** If so, the events of this key must pass `admits`. */
   isReported(key: EntryKey): boolean {
-    return this.#reported.has(key);
+    return this.#reported.has(key) || this.#reportedStrings.has(key);
   }
 
-  /** False for the removal of a collection that has had its event. */
+  /** False for the removal of a key that has had its event. */
   admits(key: EntryKey, kind: KvEvent["kind"]): boolean {
-    if (kind === "put") this.#reported.delete(key);
-    return !this.#reported.has(key);
+    if (kind !== "put") return !this.isReported(key);
+    this.#reported.delete(key);
+    this.#reportedStrings.delete(key);
+    return true;
   }
 
   /** Call this also after a change, which may have brought a deadline that has passed already. */
@@ -101,30 +124,51 @@ export class ExpiryEvents {
   }
 
   *#slices(): Generator<void> {
-    const { clock, isWatched, expiredStateOf } = this.#deps;
-    let examined = 0;
-    let waiting = Math.min(WAITING_EXAMINED_MAX, this.#reported.size);
-    for (const key of this.#reported) {
-      this.#reported.delete(key);
-      // Those that wait for an absent member move to the end, so that the others are forgotten.
-      if (expiredStateOf(key) !== undefined) this.#reported.add(key);
-      if (this.#reported.has(key) && --waiting <= 0) break;
-      if (++examined % SLICE_KEYS === 0) yield;
-    }
+    const { node, clock, expiredStateOf, isExpiredString } = this.#deps;
+    yield* forgetRemoved(this.#reported, (key) => expiredStateOf(key) !== undefined);
     const afterMs = this.#examinedUntilMs;
-    const untilMs = clock.now().wallMs;
-    this.#examinedUntilMs = untilMs;
-    // The index lists the deadlines of other writers later than this node's own.
-    if (isWatched()) for (const delayMs of [0, SWEEP_FOREIGN_AFTER_MS]) yield* this.#examineIndex(afterMs + delayMs, untilMs + delayMs);
+    this.#examinedUntilMs = clock.now().wallMs;
+    yield* this.#walk(COLLECTIONS, afterMs, this.#examinedUntilMs, (key) => this.examine(key));
+    // A primary removes every writer's strings at once.
+    if (node.primary !== undefined) return;
+    yield* forgetRemoved(this.#reportedStrings, isExpiredString);
+    yield* this.#examineStrings();
   }
 
-  *#examineIndex(afterMs: number, untilMs: number): Generator<void> {
-    const end = DUE + scoreChars(untilMs + 1);
-    for (let from: StorageKey = DUE + scoreChars(afterMs + 1); from < end; yield) {
-      const { rows, next } = readPastDamage(this.#deps.stores.merged(), from, end, SLICE_KEYS);
-      for (const { key } of rows) this.examine(key.slice(DUE.length + SCORE_BYTES));
-      if (next === undefined) return;
-      from = next;
+  *#examineStrings(): Generator<void> {
+    const { stores, clock, reportString, isExpiredString } = this.#deps;
+    const afterMs = this.#stringsUntilMs;
+    const untilMs = Math.min(clock.now().wallMs - STRING_DELAY_MS, ...stores.serving().map(({ floor }) => floor.ms));
+    this.#stringsUntilMs = untilMs;
+    yield* this.#walk(STRINGS, afterMs, untilMs, (key) => {
+      if (this.isReported(key) || this.#reportedStrings.size >= REPORTED_MAX) return;
+      if (reportString(key, untilMs) && isExpiredString(key)) this.#reportedStrings.add(key);
+    });
+  }
+
+  /** Visits an index's rows for the deadlines in this span. It lists those of other writers later than this node's own. */
+  *#walk({ rowsAfter, keyOf }: Index, afterMs: number, untilMs: number, visit: (key: EntryKey) => void): Generator<void> {
+    if (!this.#deps.isWatched()) return;
+    for (const delayMs of [0, SWEEP_FOREIGN_AFTER_MS]) {
+      const end = rowsAfter(untilMs + delayMs);
+      for (let from: StorageKey = rowsAfter(afterMs + delayMs); from < end; yield) {
+        const { rows, next } = readPastDamage(this.#deps.stores.merged(), from, end, SLICE_KEYS);
+        for (const key of rows.map(keyOf)) visit(key);
+        if (next === undefined) break;
+        from = next;
+      }
     }
+  }
+}
+
+/** Keys that wait for an absent member move to the end, so that the others are forgotten. */
+function* forgetRemoved(reported: Set<EntryKey>, isStored: (key: EntryKey) => boolean): Generator<void> {
+  let examined = 0;
+  let waiting = Math.min(WAITING_EXAMINED_MAX, reported.size);
+  for (const key of reported) {
+    reported.delete(key);
+    if (isStored(key)) reported.add(key);
+    if (reported.has(key) && --waiting <= 0) break;
+    if (++examined % SLICE_KEYS === 0) yield;
   }
 }

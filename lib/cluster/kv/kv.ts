@@ -106,6 +106,11 @@ export function createKv(deps: KvDeps): NodeKv {
     clock,
     later: deps.later,
     expiredStateOf,
+    reportString,
+    isExpiredString(key) {
+      const own = stringAt(key);
+      return own.length > 0 && show({ digestKey, policies, nowMs: clock.now().wallMs }, key, own) === undefined;
+    },
     isWatched: () => watchers.size > 0,
     report: ({ key, own }) => notifyWatchers(key, { kind: "expire", value: undefined, token: tokenOf(digestKey, key, own) }),
   });
@@ -336,6 +341,22 @@ export function createKv(deps: KvDeps): NodeKv {
       const state = stores.isHere(key) ? collections.stateOf(key, intact(key)) : undefined;
       return state !== undefined && (state.hasExpired || state.hasPartlyExpired) && !state.exists ? state : undefined;
     });
+  }
+
+  /** None if the key is elsewhere, or is part of a collection. */
+  function stringAt(key: EntryKey): Siblings {
+    const own = stores.isHere(key) ? intact(key) : NO_SIBLINGS;
+    return unlessDamaged(() => collections.isAffectedBy({ key, before: own, after: own })) === false ? own : NO_SIBLINGS;
+  }
+
+  function reportString(key: EntryKey, untilMs: number): boolean {
+    const own = stringAt(key);
+    const deadlineMs = Math.max(0, ...own.map(({ expiresAtMs }) => (expiresAtMs <= untilMs ? expiresAtMs : 0)));
+    const tagAt = (nowMs: number) => show({ digestKey, policies, nowMs }, key, own)?.tag;
+    // The value of a hidden sibling may have come to light.
+    const hasChanged = deadlineMs > 0 && tagAt(deadlineMs - 1) !== tagAt(untilMs);
+    if (hasChanged) notifyChange({ key, before: own, after: own });
+    return hasChanged;
   }
 
   function unlessDamaged<T>(work: () => T): T | undefined {

@@ -120,3 +120,64 @@ test("after each tick, a watcher knows whether the key is readable, and an expir
   });
   await holdsAsync(t, property, { numRuns: 100 });
 });
+
+const ONE = Buffer.from("1");
+
+/** The second node watches a string of the first, which is cut off. The string has 2 s left. */
+async function startWithString() {
+  const cluster = await startNodes(2);
+  const [a, b] = cluster.nodes as [DrivenNode, DrivenNode];
+  await cluster.heal();
+  await write(a, { value: ONE, ttlMs: 3_000 });
+  await cluster.tick();
+  cluster.cut();
+  return { ...cluster, a, b, heard: kindsAt(b) };
+}
+
+test("a string that its writer does not remove is reported five seconds after its deadline, and not again", async (t) => {
+  const { b, heard, tick, heal } = await startWithString();
+  await tick(6_999);
+  t.deepEqual(heard, []);
+  await tick(1);
+  t.deepEqual([heard, b.kv.keyCount()], [["expire"], 1]);
+  await tick(60_000);
+  await heal();
+  t.deepEqual([heard, b.kv.keyCount()], [["expire"], 0]);
+  await write(b, { value: ONE });
+  await write(b);
+  t.deepEqual(heard, ["expire", "put", "delete"]);
+});
+
+test("a reported string returns with a put if its TTL was extended behind the cut", async (t) => {
+  const { a, heard, tick, heal } = await startWithString();
+  await write(a, { touch: true, ttlMs: 100_000 });
+  await tick(7_000);
+  await heal();
+  t.deepEqual(heard, ["expire", "put"]);
+});
+
+test("a string is not reported above the floor of a guessed time", async (t) => {
+  const { b, heard, tick } = await startWithString();
+  const { floor } = b.node.replica.store;
+  const setFloor = floor.set.bind(floor);
+  floor.set = (_floorMs, nowMs) => setFloor(nowMs - 60_000, nowMs);
+  for (const ms of [1_000, 60_000]) await tick(ms);
+  t.deepEqual(heard, []);
+  for (const ms of [1_000, 1_000]) await tick(ms);
+  t.deepEqual(heard, ["expire"]);
+});
+
+test("a sibling that an absent writer's expired value has hidden is reported", async (t) => {
+  const { nodes, tick, heal, cut } = await startNodes(2);
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
+  cut();
+  await write(b, { value: ONE });
+  await tick();
+  await write(a, { value: Buffer.from("2"), ttlMs: 100_000 });
+  await heal();
+  cut();
+  const values: string[] = [];
+  b.kv.watch("", ({ value }) => values.push(String(value?.value)));
+  await tick(105_000);
+  t.deepEqual(values, ["1"]);
+});
