@@ -13,11 +13,17 @@ const warned = new Set<string>();
 export function warnOfUnknownOptions(call: string, options: unknown, known: readonly string[]): void {
   if (typeof options !== "object" || options === null) return;
   for (const [name, value] of Object.entries(options)) {
-    if (known.includes(name) || value === undefined || warned.has(`${call} ${name}`) || warned.size >= WARNINGS_MAX) continue;
-    warned.add(`${call} ${name}`);
-    const nearest = suggest(SYNONYMS.get(name) ?? name, known);
-    const advice = nearest === undefined ? `its options are ${known.join(", ")}` : `did you mean "${nearest}"?`;
-    // eslint-disable-next-line no-console -- a client has no log, and a node's may be silent
-    console.warn(`concord: ${call} ignores the option ${JSON.stringify(name)}; ${advice}`);
+    if (known.includes(name) || value === undefined) continue;
+    warnOnce(`${call} ignores the option ${JSON.stringify(name)}`, () => {
+      const nearest = suggest(SYNONYMS.get(name) ?? name, known);
+      return nearest === undefined ? `its options are ${known.join(", ")}` : `did you mean "${nearest}"?`;
+    });
   }
+}
+
+export function warnOnce(problem: string, advice: () => string): void {
+  if (warned.has(problem) || warned.size >= WARNINGS_MAX) return;
+  warned.add(problem);
+  // eslint-disable-next-line no-console -- a client has no log, and a node's may be silent
+  console.warn(`concord: ${problem}; ${advice()}`);
 }

@@ -2,6 +2,7 @@
  * The node's Hono app. The same app serves HTTP/1.1 and HTTP/2 on the node's own ports (lib/net/listener/server.ts) and inside another
  * program (mounted.ts). Its routes come from the table in routes.ts.
  */
+import { randomBytes } from "node:crypto";
 import type { Handler as HonoHandler, Hono } from "hono";
 import { KEY_BYTES_MAX } from "../../core/data/codec.ts";
 import type { Log } from "../../core/ports.ts";
@@ -63,6 +64,7 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
   const enter = createEntry(deps);
   const handlerOf = bindRoutes(deps);
   const afterFirstPings: Middleware = (_c, next) => (gate.isOpen ? next() : gate.opened.then(next));
+  const nameRun = ring.forwardsKeys ? undefined : withHeader("concord-run", randomBytes(6).toString("hex"));
   const app = createHono();
   app.use(guardBrowsers(browsers));
   if (browsers.allowed.length > 0) app.use(cors(browsers.allowed));
@@ -73,6 +75,7 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
     parseUrl,
     match.route?.waits && afterFirstPings,
     match.route?.coversAll && markPartial(deps, match.route),
+    match.route?.namesRun && nameRun,
     ring.headersOf(match.route?.path ?? ""),
     match.route === undefined ? (c) => rejectUnrouted(c, match) : handlerOf(match.route),
   ]);
@@ -93,6 +96,13 @@ export function registerRoutes(app: Hono<HttpEnv>, chainFor: (match: RouteMatch)
   const longestFirst = [...new Set(ROUTES.map(({ path }) => path))].sort((a, b) => b.length - a.length);
   for (const path of longestFirst) register("ALL", path, { routesOfPath: routesOf(path) });
   register("ALL", "*", { routesOfPath: [] });
+}
+
+function withHeader(name: string, value: string): Middleware {
+  return async (c, next) => {
+    await next();
+    c.res.headers.set(name, value);
+  };
 }
 
 /** On a follower, only the hash comes from the node's own copy. */

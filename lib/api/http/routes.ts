@@ -42,6 +42,8 @@ interface Common {
   readonly waits?: true;
   /** The response stands for all keys, so it gets the header `Concord-Partial` if this node may lack some. */
   readonly coversAll?: true;
+  /** The response gets the header `Concord-Run` if it comes from this node's own copy. */
+  readonly namesRun?: true;
   /** The status is the result, so 503 is not counted as a rejection. */
   readonly statusIsResult?: true;
   /** Reads before it writes, so earlier pipelined writes must be durable first. */
@@ -112,7 +114,7 @@ export const ROUTES: readonly Route[] = [
   { method: "PUT",    path: "/v1/kv/{key}",           who: "writer", waits: true, operation: "write" },
   { method: "DELETE", path: "/v1/kv/{key}",           who: "writer", waits: true, operation: "remove" },
   { method: "POST",   path: "/v1/kv/{key}/touch",     who: "writer", waits: true, operation: "touch" },
-  { method: "GET",    path: "/v1/kv",                 who: "reader", waits: true, coversAll: true, operation: "list" },
+  { method: "GET",    path: "/v1/kv",                 who: "reader", waits: true, coversAll: true, namesRun: true, operation: "list" },
   { method: "GET",    path: "/v1/count",              who: "reader", waits: true, coversAll: true, operation: "count" },
   { method: "DELETE", path: "/v1/kv",                 who: "writer", waits: true, readsBeforeWriting: true, operation: "removeMany" },
   { method: "POST",   path: "/v1/read",               who: "reader", waits: true, operation: "readMany" },
@@ -126,7 +128,7 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/v1/why/{key}",          who: "reader", waits: true, operation: "why" },
   { method: "PUT",    path: "/v1/locks/{key}",        who: "writer", waits: true, operation: "lock" },
   { method: "DELETE", path: "/v1/locks/{key}",        who: "writer", waits: true, operation: "unlock" },
-  { method: "GET",    path: "/v1/watch",              who: "reader", waits: true, endless: true, operation: "watch" },
+  { method: "GET",    path: "/v1/watch",              who: "reader", waits: true, endless: true, namesRun: true, operation: "watch" },
   { method: "GET",    path: "/v1/events",             who: "reader", endless: true, operation: "events" },
   { method: "GET",    path: "/v1/cluster",            who: "reader", urgent: true, exposesNoData: true, operation: "cluster" },
   { method: "GET",    path: "/v1/members",            who: "reader", urgent: true, exposesNoData: true, operation: "members" },

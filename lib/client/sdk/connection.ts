@@ -1,5 +1,5 @@
 /** Assembles all client methods for one database into the object that `connect` returns. */
-import { warnOfUnknownOptions } from "../../runtime/unknown-options.ts";
+import { warnOfUnknownOptions, warnOnce } from "../../runtime/unknown-options.ts";
 import { createCalls } from "./calls.ts";
 import { createConflictCalls, showingFirstValue } from "./conflicts.ts";
 import { ClientError } from "./error.ts";
@@ -21,7 +21,7 @@ export function createConnection(cluster: Nodes, database = 0, watches = new Map
   const calls = createCalls(single, undefined);
   const watch = watches.get(database) ?? createSharingWatch(nodes);
   watches.set(database, watch);
-  return checkingOptions<Connection>({
+  return checkingOptions<Connection>(database, {
     ...calls,
     ...createPartCalls(single),
     ...createConflictCalls(nodes, calls),
@@ -34,7 +34,12 @@ export function createConnection(cluster: Nodes, database = 0, watches = new Map
     status: ({ signal } = {}) => statusOf(nodes, signal),
     session(state) {
       const memory = createSessionMemory(state);
-      return checkingOptions({ ...createCalls(single, memory), ...createPartCalls(single, memory), watch, save: () => memory.save() });
+      return checkingOptions(database, {
+        ...createCalls(single, memory),
+        ...createPartCalls(single, memory),
+        watch,
+        save: () => memory.save(),
+      });
     },
   });
 }
@@ -76,12 +81,14 @@ export const OPTIONS = {
 
 const OF_OPERATION = ["op", "key", "value", "by", "ttlMs", "contentType", "token", "ifMatch", "ifAbsent"];
 
-function checkingOptions<Methods extends object>(methods: Methods): Methods {
+function checkingOptions<Methods extends object>(database: number, methods: Methods): Methods {
   const checking = { ...methods } as Record<string, ((...args: unknown[]) => unknown) | undefined>;
   for (const [name, [at, ...known]] of Object.entries(OPTIONS)) {
     const method = checking[name];
     if (method === undefined) continue;
     checking[name] = (...args) => {
+      const misread = name === "deleteMany" ? misreadDeletion(args, database) : undefined;
+      if (misread !== undefined) return Promise.reject(new ClientError("invalid", `deleteMany has deleted nothing, because ${misread}`));
       warnOfUnknownOptions(name, args[at], known);
       if ((name === "batch" || name === "putMany") && Array.isArray(args[0]))
         for (const one of args[0]) warnOfUnknownOptions(`an entry of ${name}`, one, OF_OPERATION);
@@ -90,6 +97,24 @@ function checkingOptions<Methods extends object>(methods: Methods): Methods {
     };
   }
   return checking as Methods;
+}
+
+const FILTERS = ["prefix", "match", "type", "start", "end", "separator", "limit"];
+
+/** Why `deleteMany` would delete other keys than its caller means. Other unknown options only warn: programs spread their settings into ours. */
+function misreadDeletion([keys, options]: readonly unknown[], database: number): string | undefined {
+  const isRange = !(Symbol.iterator in Object(keys));
+  for (const [name, value] of [...Object.entries(isRange ? (keys ?? {}) : {}), ...Object.entries(options ?? {})]) {
+    if (name === "dryRun" && Boolean(value)) return "it has no dryRun; call list with the same filters";
+    if (name === "pattern" && value !== undefined && value !== null) return "it has no pattern; call that option match";
+    if (name === "database" && /^\d+$/.test(String(value)) && Number(value) !== database)
+      return `this client uses database ${database}; call database(${String(value)}).deleteMany`;
+    if (!isRange || !FILTERS.includes(name)) continue;
+    if (value === null) return `its ${name} is null; give it a value, or leave it out`;
+    if (value === undefined && name !== "prefix")
+      warnOnce(`the ${name} of deleteMany is undefined, so it limits nothing`, () => "leave it out if you mean that");
+  }
+  return undefined;
 }
 
 const DATABASES = 16;

@@ -76,6 +76,8 @@ function gateOf(transport: Transport, node: string): Gate {
 
 export interface Stream {
   readonly node: string;
+  /** Tells apart the processes behind one address. Undefined if it does not matter which of them answers, or if the node is older. */
+  readonly run?: string | undefined;
   readonly chunks: AsyncIterable<Uint8Array>;
   close(): void;
 }
@@ -94,7 +96,8 @@ export async function openStream(transport: Transport, node: string, request: No
       signal.removeEventListener("abort", abort);
     }
   });
-  return { node, chunks: chunksOf(response, idleTimeoutMs, controller), close: () => controller.abort() };
+  const run = response.headers.get("concord-run") ?? undefined;
+  return { node, run, chunks: chunksOf(response, idleTimeoutMs, controller), close: () => controller.abort() };
 }
 
 function send(
@@ -106,13 +109,19 @@ function send(
   const bearer = token === undefined ? {} : { authorization: `Bearer ${token}` };
   return fetch(`${node}${path}`, {
     method,
-    headers: { ...headers, ...bearer },
+    headers: { ...headers, ...bearer, ...pathCheck(path) },
     body: body ?? null,
     signal,
     // Nodes never redirect, and following a redirect could leak the token.
     redirect: "error",
     ...BROWSER_OPTIONS,
   });
+}
+
+/** Some proxies decode a path, and then merge its slashes and resolve its dots. The node refuses a path that differs from this header. */
+function pathCheck(target: string): Record<string, string> {
+  const path = target.split("?", 1)[0]!;
+  return /\/(?:\/|\.\.?(?:\/|$))/.test(path.replaceAll("%2F", "/")) ? { "concord-path": path } : {};
 }
 
 /** Bypass the browser's cache and do not send the page's cookies. */

@@ -35,11 +35,13 @@ export function isFinal(error: unknown): boolean {
   return !(error instanceof ClientError) || FINAL.has(error.code);
 }
 
-export function createWatch(nodes: Nodes): (options?: LiveWatchOptions) => LiveWatch<unknown> {
+export interface OpenWatch extends LiveWatch<unknown>, Pick<Stream, "run"> {}
+
+export function createWatch(nodes: Nodes): (options?: LiveWatchOptions) => OpenWatch {
   return (options = {}) => followEvents(nodes, options, (event) => changeOf(event, nodes.codec));
 }
 
-export interface EventFollower<T> extends Omit<LiveWatch<unknown>, typeof Symbol.asyncIterator>, AsyncIterable<T> {}
+export interface EventFollower<T> extends Omit<OpenWatch, typeof Symbol.asyncIterator>, AsyncIterable<T> {}
 
 export interface FollowOptions extends LiveWatchOptions {
   /** Narrows `prefix` to the keys that start with one of these. */
@@ -139,6 +141,9 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
     },
     get node() {
       return stream?.node;
+    },
+    get run() {
+      return stream?.run;
     },
   };
 }

@@ -24,7 +24,7 @@ async function find(method: string, url: string): Promise<Found> {
     (c) => ((found = { ...match, key: keyOf(c), query: c.get("query") }), c.body(null)),
   ]);
   app.onError((error, c) => ((found = { ...found!, badUrl: httpErrorOf(error)?.details.field === "URL" }), c.body(null)));
-  await app.request("/", { method }, { incoming: { method, url } });
+  await app.request("/", { method }, { incoming: { method, url, headers: {} } });
   return found!;
 }
 

@@ -163,3 +163,18 @@ test("deleteMany deletes exactly the keys that list finds with the same options"
   t.is(await store.deleteMany({ prefix: "user:", limit: 0 }), 0);
   t.deepEqual(await listed(), left);
 });
+
+test("deleteMany refuses what it would misread, in either argument", async (t) => {
+  const { store } = await start(t);
+  await store.putMany(["log/1", "order/1"].map((key) => ({ key, value: 1 })));
+  const range = { prefix: "log/" };
+  for (const [name, value] of Object.entries({ end: null, match: null, dryRun: true, pattern: "*", database: 3 })) {
+    const refusal = { code: "invalid", message: new RegExp(name) };
+    await t.throwsAsync(store.deleteMany({ ...range, [name]: value }), refusal);
+    await t.throwsAsync(store.session().deleteMany(range, { [name]: value }), refusal);
+  }
+  await t.throwsAsync(store.deleteMany(["log/1"], { dryRun: true } as never), { code: "invalid" });
+  await t.throwsAsync(store.database(3).deleteMany({ ...range, database: 0 } as never), { code: "invalid" });
+  t.is((await store.count()).count, 2);
+  t.is(await store.deleteMany({ ...range, dryRun: undefined, pattern: undefined } as never), 1);
+});

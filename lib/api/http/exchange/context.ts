@@ -1,8 +1,10 @@
 /** Hono's context as the node uses it: what middleware passes to a handler, besides the listener's bindings. */
+import { unescape } from "node:querystring";
 import { Hono, type Context, type MiddlewareHandler } from "hono";
 import type { ErrorFormat } from "../../../net/http/errors.ts";
 import type { Bindings } from "../../../net/listener/app.ts";
 import type { UnreadBudget } from "./unread-budget.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import { checkUrl, pathOf } from "../../../net/http/url.ts";
 
 export interface HttpEnv {
@@ -54,8 +56,17 @@ export function rawUrl({ incoming, mount }: Pick<Bindings, "incoming" | "mount">
 /** Hono decodes leniently, so the whole URL is checked before a handler uses a part of it. */
 export const parseUrl: Middleware = (c, next) => {
   c.set("query", checkUrl(rawUrl(c.env)).query);
+  const sent = c.env.incoming.headers["concord-path"];
+  if (typeof sent === "string") checkPath(sent, pathOf(rawUrl(c.env)));
   return next();
 };
+
+/** Throws HttpError if a proxy has turned the client's key into another one. */
+function checkPath(sent: string, received: string): void {
+  if (unescape(sent) === unescape(received)) return;
+  const cure = "make it pass the URL on unchanged, in nginx with a proxy_pass that has no path";
+  throw new HttpError(400, `a proxy has changed the path ${sent} to ${received}, which names another key; ${cure}`);
+}
 
 /** The decoded `{key}` of the route's path; "" if it has none. */
 export function keyOf(c: HttpContext): string {

@@ -42,6 +42,8 @@ export interface RingApi {
   readonly forPeers: RingServices;
   /** Middleware that adds headers to the responses of a route. */
   headersOf(path: string): Middleware | undefined;
+  /** On a ring and with a primary, other nodes answer for this one. */
+  readonly forwardsKeys: boolean;
 }
 
 /** Each throws if the node lacks it. A cluster with a primary has only the forwarding. */
@@ -63,6 +65,7 @@ export function ringApiOf(admin: RingAdmin | undefined, forwarding: RingForwardi
     forClients: servicesOr(() => new ConcordError("invalid", NOT_PARTITIONED)),
     forPeers: servicesOr(() => new HttpError(404, NOT_PARTITIONED)),
     headersOf: (path) => forwarding && ringHeaders(forwarding, path),
+    forwardsKeys: forwarding !== undefined,
   };
 }
 

@@ -4,17 +4,21 @@
  * It is loaded by listing the keys on the watched node. If the watch misses events (after a disconnect or failover), the map is reloaded
  * and serves its old contents until the reload completes.
  */
+import { warnOnce } from "../../../runtime/unknown-options.ts";
 import { ClientError } from "../error.ts";
 import { listKeys } from "../list.ts";
 import { statusOf, type Nodes } from "../nodes.ts";
 import type { WatchCall } from "./shared-watch.ts";
 import { onAbort, pause } from "../signals.ts";
-import type { Calls, Change, LiveWatch, Mirror, MirrorOptions, WatchState } from "../types.ts";
-import { backoffMs, isFinal } from "../watch.ts";
+import type { Calls, Change, Mirror, MirrorOptions, WatchState } from "../types.ts";
+import { backoffMs, isFinal, type OpenWatch } from "../watch.ts";
 
 type ReadCalls = Pick<Calls<Record<string, unknown>>, "read"> & { readonly watch: WatchCall };
 
 const KEYS_MAX = 100_000;
+
+/** For each page. Round robin reaches the same node again much sooner. */
+const BALANCED_ATTEMPTS_MAX = 20;
 
 export function createMirror(nodes: Nodes, store: ReadCalls): (options?: MirrorOptions) => Mirror<unknown> {
   return (options = {}) => new LiveMap(nodes, store, options);
@@ -26,7 +30,7 @@ class LiveMap implements Mirror<unknown> {
   readonly #store: ReadCalls;
   readonly #prefix: string;
   readonly #contents: Contents;
-  readonly #watch: LiveWatch<unknown>;
+  readonly #watch: OpenWatch;
   readonly #closing = new AbortController();
   readonly #listeners = new Set<() => void>();
   #isNotifyQueued = false;
@@ -148,10 +152,13 @@ class LiveMap implements Mirror<unknown> {
   }
 
   async #list(filling: Filling): Promise<boolean | typeof FAILED> {
-    const { node } = this.#watch;
+    const { node, run } = this.#watch;
     const nodes = node === undefined ? this.#nodes : this.#nodes.at(node);
     if (this.#wasFilled && this.size > 0 && (await this.#mayLackKeys(nodes))) return FAILED;
-    for await (const { key, value } of listKeys(nodes, { prefix: this.#prefix, signal: this.#closing.signal })) {
+    for await (const { key, value } of listKeys(run === undefined ? nodes : atRun(nodes, run, filling), {
+      prefix: this.#prefix,
+      signal: this.#closing.signal,
+    })) {
       if (!filling.add(key, value)) return false;
     }
     if (!filling.finish()) return false;
@@ -180,6 +187,23 @@ class LiveMap implements Mirror<unknown> {
       for (const listener of this.#listeners) queueMicrotask(listener);
     });
   }
+}
+
+/** Asks a load balancer again until the watched node answers. Another node may lack a change that the watch will never report. */
+function atRun(nodes: Nodes, run: string, filling: Filling): Nodes {
+  const request: Nodes["request"] = async (attempt) => {
+    // A balancer of connections chooses again only for a new one.
+    const again = { ...attempt, request: { ...attempt.request, headers: { connection: "close" } } };
+    for (let attempts = 1; ; attempts++) {
+      const reply = await nodes.request(attempts === 1 ? attempt : again);
+      if (reply.headers.get("concord-run") === run || !filling.isCurrent()) return reply;
+      if (attempts < BALANCED_ATTEMPTS_MAX) continue;
+      const problem = `a mirror may be outdated, because ${reply.node} has sent its watch and its listing to different nodes`;
+      warnOnce(problem, () => "make the load balancer keep each client on one node");
+      return reply;
+    }
+  };
+  return { ...nodes, request };
 }
 
 const FAILED = Symbol("failed");

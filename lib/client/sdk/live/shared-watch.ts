@@ -9,12 +9,12 @@ import { isBrowser } from "../runtime.ts";
 import { ClientError } from "../error.ts";
 import type { Nodes } from "../nodes.ts";
 import { onAbort, pause } from "../signals.ts";
-import type { LiveWatch, LiveWatchOptions, WatchState } from "../types.ts";
+import type { LiveWatchOptions, WatchState } from "../types.ts";
 import { encodeText } from "../value.ts";
-import { backoffMs, createWatch, followEvents, isFinal, type EventFollower, type StreamEvent } from "../watch.ts";
+import { backoffMs, createWatch, followEvents, isFinal, type EventFollower, type OpenWatch, type StreamEvent } from "../watch.ts";
 import { Subscription } from "./subscription.ts";
 
-export type WatchCall = (options?: LiveWatchOptions) => LiveWatch<unknown>;
+export type WatchCall = (options?: LiveWatchOptions) => OpenWatch;
 
 /** Watches with a stream of their own, on which an unread one costs no memory. The tabs of a browser share its six connections. */
 const OWN_STREAMS_MAX = isBrowser() ? 0 : 4;
@@ -36,7 +36,7 @@ export function createSharingWatch(nodes: Nodes): WatchCall {
 }
 
 /** Calls `onEnd` at least once when the watch is aborted, is closed or fails to open. */
-function watchUntilEnd(startWatch: WatchCall, options: LiveWatchOptions, onEnd: () => void): LiveWatch<unknown> {
+function watchUntilEnd(startWatch: WatchCall, options: LiveWatchOptions, onEnd: () => void): OpenWatch {
   const end = (): void => {
     onEnd();
     stopListening();
@@ -76,7 +76,7 @@ class SharedStream {
     this.#nodes = nodes;
   }
 
-  add(options: LiveWatchOptions): LiveWatch<unknown> {
+  add(options: LiveWatchOptions): OpenWatch {
     // Throws if the prefix cannot be sent, which would otherwise fail the stream of all watches.
     encodeText(options.prefix ?? "");
     const watch: Subscription = new Subscription(this.#nodes, options, () => this.#remove(watch));
@@ -133,7 +133,7 @@ class SharedStream {
     const isCurrent = (): boolean => this.#stream?.events === events;
     const onState = (state: WatchState): void => {
       if (state === "closed" || !isCurrent()) return;
-      for (const watch of this.#watches) if (watch.isOpen) watch.setState(state, events.node);
+      for (const watch of this.#watches) if (watch.isOpen) watch.setState(state, events);
     };
     const filter = this.#filter();
     const options = { ...filter, after: this.#lastEventId, onState };
@@ -174,7 +174,7 @@ class SharedStream {
       return;
     }
     for (const watch of [...this.#watches]) {
-      if (watch.isOpen && !isFinal(error)) watch.setState("reconnecting", watch.node);
+      if (watch.isOpen && !isFinal(error)) watch.setState("reconnecting");
       else watch.fail(error);
     }
     await pause(backoffMs(this.#failures++), this.#idle.signal).catch(() => undefined);

@@ -1,17 +1,18 @@
 /** One watch on a shared stream (shared-watch.ts). It keeps the events that its reader has not taken yet. */
 import type { Nodes } from "../nodes.ts";
 import { onAbort } from "../signals.ts";
-import type { Change, LiveWatch, LiveWatchOptions, WatchState } from "../types.ts";
-import { changeOf, type StreamEvent } from "../watch.ts";
+import type { Change, LiveWatchOptions, WatchState } from "../types.ts";
+import { changeOf, type OpenWatch, type StreamEvent } from "../watch.ts";
 
 /** With more unread text, a watch gets `reset` instead. A node keeps as much for a reader that reconnects. */
 const UNREAD_CHARS_MAX = 16 * 1024 * 1024;
 
-export class Subscription implements LiveWatch<unknown> {
+export class Subscription implements OpenWatch {
   readonly prefix: string;
   readonly opened: Promise<void>;
   state: WatchState = "connecting";
   node: string | undefined;
+  run: string | undefined;
   /** Whether `opened` has resolved. It stays true while the stream reconnects. */
   isOpen = false;
   readonly #nodes: Nodes;
@@ -37,14 +38,15 @@ export class Subscription implements LiveWatch<unknown> {
     };
   }
 
-  open({ state, node }: Pick<LiveWatch<unknown>, "state" | "node">): void {
+  open(stream: Pick<OpenWatch, "state" | "node" | "run">): void {
     this.isOpen = true;
-    this.setState(state, node);
+    this.setState(stream.state, stream);
     this.#settle.resolve();
   }
 
-  setState(state: WatchState, node: string | undefined): void {
+  setState(state: WatchState, { node, run }: Pick<OpenWatch, "node" | "run"> = this): void {
     this.node = node;
+    this.run = run;
     if (this.state === state || this.#isClosed()) return;
     this.state = state;
     // A listener that throws must not end the stream of the other watches.
@@ -69,7 +71,7 @@ export class Subscription implements LiveWatch<unknown> {
 
   readonly close = (): void => {
     this.#settle.reject(new DOMException("the watch was closed", "AbortError"));
-    this.setState("closed", this.node);
+    this.setState("closed");
     this.#leave();
     this.#wake();
   };
