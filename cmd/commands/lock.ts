@@ -1,6 +1,8 @@
 /** `concord lock`: runs a command while holding a lock. */
 import { spawn } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
 import { ClientError } from "../../lib/client/sdk/error.ts";
 import type { Lock, LockOptions } from "../../lib/client/sdk/types.ts";
 import { SEVERAL_NODES, withFailoverClient } from "../cli/client.ts";
@@ -10,7 +12,8 @@ import { untilInterrupted } from "../cli/interrupt.ts";
 import { printable } from "../cli/terminal.ts";
 import { readTtl } from "../cli/write-flags.ts";
 
-const FORWARDED = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+const FORWARDED = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const;
+const GROUP_POLL_MS = 50;
 const KILL_AFTER_MS = 5_000;
 /** The node runs, but cannot decide at present, as on the minority side of a partition. */
 const UNDECIDED = /^(unavailable|unknown-outcome|overloaded|timeout)$/;
@@ -25,7 +28,7 @@ function withCommand(words: readonly string[]): Command {
       "Write the command after --. It starts once the lock is acquired, with the fencing number in CONCORD_FENCE. The lock is renewed " +
         "while the command runs and released when it ends. On a cluster without --voters the name must be under an agreed prefix (concord serve " +
         "--agree --merge='lock:=agreed').",
-      `If the lock is lost, the command gets SIGTERM, and SIGKILL after ${KILL_AFTER_MS / 1_000} s.`,
+      `If the lock is lost, the command gets SIGTERM, and SIGKILL after ${KILL_AFTER_MS / 1_000} s. After any signal, the lock is kept until the command's children have ended too, unless standard input is a terminal.`,
       `The exit code is the command's, ${EXIT.lockBusy} if the lock was not acquired in time, ${EXIT.lockLost} if it was lost, ` +
         `or ${EXIT.refused} if no node can be reached or the request is refused.`,
     ],
@@ -101,16 +104,18 @@ async function runWith({ signal }: Lock, [program, ...args]: readonly string[], 
     process.platform === "win32"
       ? spawn([program!, ...args].map(windowsWord).join(" "), { ...options, shell: true })
       : spawn(program!, args, options);
+  let wasSignalled = false;
   const send = (name: NodeJS.Signals): void => {
+    wasSignalled = true;
     try {
       process.kill(hasGroup ? -child.pid! : child.pid!, name);
     } catch {
       // It has already ended.
     }
   };
-  // A terminal sends Ctrl-C to the command itself.
+  // A terminal sends Ctrl-C and Ctrl-\ to the command itself.
   const forward = (name: NodeJS.Signals): void => {
-    if (hasGroup || name !== "SIGINT") send(name);
+    if (hasGroup || (name !== "SIGINT" && name !== "SIGQUIT")) send(name);
   };
   let timer: NodeJS.Timeout | undefined;
   const onLost = (): void => {
@@ -120,16 +125,40 @@ async function runWith({ signal }: Lock, [program, ...args]: readonly string[], 
   for (const name of FORWARDED) process.on(name, forward);
   signal.addEventListener("abort", onLost);
   try {
-    return await new Promise((resolve, reject) => {
+    const exitCode = await new Promise<number>((resolve, reject) => {
       child.once("exit", (code, name) => resolve(code ?? 128 + constants.signals[name!]));
       child.once("error", ({ code }: NodeJS.ErrnoException) => {
         const isMissing = code === "ENOENT";
         reject(new Failure(isMissing ? 127 : 126, `cannot run ${program!}: ${isMissing ? "there is no such program" : String(code)}`));
       });
     });
+    // A shell dies of a signal at once, while its worker finishes a step. What a command leaves behind by itself is not waited for.
+    if (hasGroup && wasSignalled) while (isRunning(child.pid!)) await sleep(GROUP_POLL_MS);
+    return exitCode;
   } finally {
     clearTimeout(timer);
     signal.removeEventListener("abort", onLost);
     for (const name of FORWARDED) process.off(name, forward);
+  }
+}
+
+/** Zombies do not count, because the first process of a container may never collect them. */
+function isRunning(group: number): boolean {
+  try {
+    process.kill(-group, 0);
+  } catch (error) {
+    // macOS answers EPERM for zombies, and Linux for a process of another user.
+    if (process.platform !== "linux" || (error as NodeJS.ErrnoException).code !== "EPERM") return false;
+  }
+  return process.platform !== "linux" || readdirSync("/proc").some((pid) => /^\d+$/.test(pid) && liveGroupOf(pid) === group);
+}
+
+function liveGroupOf(pid: string): number | undefined {
+  try {
+    // The state, the parent and the group follow the program's name.
+    const [, state, group] = /.*\) (\S) \d+ (\d+)/s.exec(readFileSync(`/proc/${pid}/stat`, "utf8"))!;
+    return state === "Z" ? undefined : Number(group);
+  } catch {
+    return undefined;
   }
 }
