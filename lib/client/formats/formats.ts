@@ -10,7 +10,7 @@ import { looksLikeEnv, readEnv } from "./env.ts";
 import { hasOnly, hasString, isListOf, shapeOf, someRecordHas, type JsonShape } from "./json-shape.ts";
 import { isBlank, LINE_END } from "./lines.ts";
 import { readHeader, readNative } from "./native-format.ts";
-import { couchReader, isConsul, isEtcd, readConsul, readEtcd } from "./other-stores.ts";
+import { couchReader, ETCD_V2, isConsul, isEtcd, isEtcdV2, mayBeConsul, readConsul, readEtcd } from "./other-stores.ts";
 import { isTuple, PAGE_MEMBERS, readMembers, readPage, readPairLines, readPairs } from "./pairs.ts";
 import { readProperties } from "./properties.ts";
 import { FormatError, quoteNames, type Parsed, type Reader, type Report, type Text } from "./records.ts";
@@ -82,8 +82,10 @@ export const FORMATS: readonly Format[] = [
     title: "etcd keys",
     samples: ["etcdctl get --prefix '' -w json"],
     keyMember: /^key$/i,
-    match: ({ json }, { format }) =>
-      json !== undefined && isEtcd(json) ? { read: (text, report) => readEtcd(text, report, format === "etcd") } : undefined,
+    match({ json }, { format }) {
+      if (json !== undefined && isEtcdV2(json)) throw new FormatError(ETCD_V2);
+      return json !== undefined && isEtcd(json) ? { read: (text, report) => readEtcd(text, report, format === "etcd") } : undefined;
+    },
   },
   {
     name: "pouchdb",
@@ -131,7 +133,7 @@ export const FORMAT_NAMES: readonly string[] = FORMATS.map(({ name }) => name);
 
 const PAIR_MEMBERS = ["key", "value", "contentType", "encoding", "ttl", "expiresIn", "merge", "collection", "fieldTtls", "siblings"];
 
-async function matchPairs({ json, text }: Probe, { format }: FileOptions): Promise<Match | undefined> {
+async function matchPairs({ json, text, sample }: Probe, { format }: FileOptions): Promise<Match | undefined> {
   if (json === undefined) return undefined;
   const { kind, members, firstElement, isOneLine } = json;
   const isNamed = format === "pairs";
@@ -142,8 +144,14 @@ async function matchPairs({ json, text }: Probe, { format }: FileOptions): Promi
   if (kind === "object" && !isNamed && !(startsWithPair && (isOneLine || hasOnly(members, PAIR_MEMBERS)))) return undefined;
   // A faulty first record must not turn the pairs after it into rows of a table.
   if (!startsWithPair && !isNamed && !(await someRecordHas(text(), "key", "value"))) return undefined;
+  if (!isNamed && mayBeConsul(json, sample)) return { read: readDoubtfulPairs };
   return isOneLine ? { detail: "one per line", read: readPairLines } : { read: readPairs };
 }
+
+const readDoubtfulPairs: Reader = (text, report) => {
+  report.warn("the values look like base64, and are not decoded: for an export of Consul, add --format=consul");
+  return readPairs(text, report);
+};
 
 async function matchRows(
   { sample, isWholeFile, text }: Probe,

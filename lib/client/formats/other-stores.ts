@@ -13,6 +13,13 @@ export function isConsul({ kind, members }: JsonShape, isNamed: boolean): boolea
   return kind === "array" && (isExport || has(members, "Key", "Flags", "Value"));
 }
 
+/** Whether each value in the start of a list of pairs is text in base64, as in a Consul export that has lost its flags. */
+export function mayBeConsul({ kind, members }: JsonShape, sample: string): boolean {
+  const values = Array.from(sample.matchAll(/"value"\s*:\s*("[^"]*"|[^\s"])/g), ([, json]) => bytesOfBase64(tryParse(json)));
+  const isText = (bytes: Buffer | undefined): boolean => bytes !== undefined && isUtf8(bytes) && !bytes.includes(0);
+  return kind === "array" && hasOnly(members, ["key", "value"]) && values.every(isText) && values.some((bytes) => bytes!.length > 0);
+}
+
 export const readConsul: Reader = (text, { warn }) =>
   readParts(text, splitRecords, (part) =>
     readObject(part, (members) => {
@@ -30,6 +37,14 @@ export const readConsul: Reader = (text, { warn }) =>
   );
 
 const ETCD_METADATA = ["header", "count", "more"];
+
+export const ETCD_V2 =
+  "the file is a listing of etcd's v2 API, which cannot be imported; convert it with: " +
+  `jq -c '.. | objects | select(has("value")) | {key, value}' FILE | concord import -`;
+
+export function isEtcdV2({ members }: JsonShape): boolean {
+  return hasString(members, "action") && members.get("node")?.startsWith("{") === true && hasOnly(members, ["action", "node", "prevNode"]);
+}
 
 export function isEtcd({ kind, members }: JsonShape): boolean {
   // A response without keys has only a header.

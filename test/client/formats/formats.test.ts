@@ -214,7 +214,17 @@ test("redis-dump: sorted sets are read, and a dump of several databases is refus
 test("Consul keys need no flags if the format is named", async (t) => {
   const file = '[{"key":"a","value":"aGk="}]';
   t.deepEqual((await read(file, { format: "consul" })).lines, ['{"key":"a","value":"hi","contentType":"text/plain; charset=utf-8"}']);
-  t.is((await read(file)).format, "pairs");
+  const guessed = await read(file);
+  t.is(guessed.format, "pairs");
+  t.regex([...guessed.warnings].join(), /--format=consul/);
+  for (const other of ['"test"', '"hi"', "1234"])
+    t.deepEqual([...(await read(`[{"key":"a","value":"aGk="},{"key":"b","value":${other}}]`)).warnings], [], other);
+});
+
+test("a listing of etcd's v2 API is refused by its name, unless it is meant as an object", async (t) => {
+  const file = '{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","value":"1"}]}}';
+  await t.throwsAsync(read(file), { message: /etcd's v2 API.*jq/ });
+  t.is((await read(file, { format: "object" })).lines.length, 2);
 });
 
 test("YAML is refused by its name", async (t) => {
