@@ -70,6 +70,9 @@ const GROUPS = {
 /** These run until they are stopped, even after the reader of their output has gone. */
 const SERVERS = ["up", "serve", "console"];
 
+/** Their output is their work, so they end with its reader, as in `concord ls | head`. All other commands finish. */
+const PRINTERS = ["get", "ls", "export", "conflicts", "why", "watch", "simulate", "backup"];
+
 /** What other stores and shells call the commands, for suggestions. */
 const SYNONYMS = new Map(
   Object.entries({
@@ -110,9 +113,10 @@ function subCommand(name: string, description: string, load: () => Promise<Comma
 }
 
 function onOutputError(command: string, stream: unknown, error: NodeJS.ErrnoException): void {
-  // As in `concord ls | head`. A part of a backup is of no use, though.
-  if (error.code === "EPIPE") process.exit(command === "backup" ? EXIT.brokenPipe : EXIT.done);
-  if (stream === stdout) exitWith(fileError("standard output", error));
+  if (stream !== stdout) return;
+  if (error.code !== "EPIPE") exitWith(fileError("standard output", error));
+  // A part of a backup is of no use.
+  if (PRINTERS.includes(command)) process.exit(command === "backup" ? EXIT.brokenPipe : EXIT.done);
 }
 
 function exitAfterOutput(error: NodeJS.ErrnoException | null | undefined): void {
@@ -127,7 +131,8 @@ function exitWith(error: ConcordError): never {
 }
 
 async function main(words: readonly string[]): Promise<void> {
-  const argv = loadEnvFiles(words, env, (warning) => stderr.write(`warning: ${warning}\n`));
+  const flagsInFiles = words.some((word) => /^--?env-file/.test(word)) ? await flagsOf(words) : [];
+  const argv = loadEnvFiles(words, env, (warning) => stderr.write(`warning: ${warning}\n`), flagsInFiles);
   const [first, ...rest] = argv;
   // Other stores are started without arguments, and take their settings from these variables.
   if (first === undefined && (Boolean(env["NODE_ID"]) || words.length > 0)) return dispatch("serve", []);
@@ -153,6 +158,10 @@ async function main(words: readonly string[]): Promise<void> {
   const flags = argv.map((word) => /^--?([\w-]+)/.exec(word)?.[1] ?? "");
   const name = wantsConsole(flags) ? "console" : "serve";
   return (await COMMANDS[name]![1]()).flags.includes(flags[0]!) ? dispatch(name, argv) : dispatch(first, rest);
+}
+
+async function flagsOf(words: readonly string[]): Promise<readonly string[]> {
+  return (await COMMANDS[words.find((word) => Object.hasOwn(COMMANDS, word)) ?? "serve"]![1]()).flags;
 }
 
 /** A named node without any way to reach others gets a prompt, where `serve` would only report that --peers is missing. */

@@ -16,8 +16,13 @@ type Warn = (message: string) => void;
 /** `NAME=`, and a value in quotes that ends its last line, or else the rest of the line. The second case is any other line. */
 const STATEMENT = /[^\S\n]*(?:export[ \t]+)?([\w.-]+)[ \t]*=[ \t]*(?:("[^"]*"|'[^']*'|`[^`]*`)[ \t]*(?:#[^\n]*)?|([^\n]*))\n|([^\n]*)\n/g;
 
-/** Adds the files' variables to `env`, and returns the other arguments. A later file overrides an earlier one, and `env` overrides both. */
-export function loadEnvFiles(argv: readonly string[], env: Record<string, string | undefined>, warn: Warn): string[] {
+/** Adds the files' variables to `env`, and returns the other arguments. A later file overrides an earlier one, and `env` overrides both. `flags`: those of the command. */
+export function loadEnvFiles(
+  argv: readonly string[],
+  env: Record<string, string | undefined>,
+  warn: Warn,
+  flags: readonly string[] = [],
+): string[] {
   const others: string[] = [];
   const rest = [...argv];
   const loaded = {};
@@ -25,13 +30,13 @@ export function loadEnvFiles(argv: readonly string[], env: Record<string, string
     const word = rest.shift()!;
     const match = /^--?env-file(?:=(.*))?$/s.exec(word);
     if (match === null) others.push(word);
-    else Object.assign(loaded, readEnvFile(match[1] ?? rest.shift() ?? "", warn));
+    else Object.assign(loaded, readEnvFile(match[1] ?? rest.shift() ?? "", warn, flags));
   }
   Object.assign(env, { ...loaded, ...env });
   return [...others, ...rest];
 }
 
-function readEnvFile(path: string, warn: Warn): Record<string, string> {
+function readEnvFile(path: string, warn: Warn, flags: readonly string[]): Record<string, string> {
   const variables: Record<string, string> = {};
   let line = 1;
   for (const [statement, name, quoted, rest = "", other = ""] of `${textOf(path)}\n`.matchAll(STATEMENT)) {
@@ -39,7 +44,7 @@ function readEnvFile(path: string, warn: Warn): Record<string, string> {
     line += statement.split("\n").length - 1;
     if (name !== undefined) {
       const value = quoted === undefined ? looseValue(rest, () => warn(`${place} ${BAD_QUOTES}`)) : unquote(quoted);
-      for (const doubt of doubtsAbout(name, value, Object.hasOwn(variables, name))) warn(`${place} ${doubt}`);
+      for (const doubt of doubtsAbout(name, value, Object.hasOwn(variables, name), flags)) warn(`${place} ${doubt}`);
       variables[name] = value;
     } else if (/^\s*(?:#|$)/.test(other)) continue;
     // Such a line may be meant to turn access tokens on. It may also hold one, so it is not shown.
@@ -50,13 +55,24 @@ function readEnvFile(path: string, warn: Warn): Record<string, string> {
 }
 
 /** Lines that are valid, and probably do not do what their author meant. */
-function* doubtsAbout(name: string, value: string, isRepeated: boolean): Generator<string> {
-  const flag = /^-*([a-z]+(?:-[a-z]+)*)$/.exec(name)?.[1];
+function* doubtsAbout(name: string, value: string, isRepeated: boolean, flags: readonly string[]): Generator<string> {
+  const flag = flagMeantBy(name, flags);
   if (flag !== undefined) yield `sets nothing in Concord: for the flag --${flag}, write ${environmentName(flag)}=value`;
   if (!name.startsWith("CONCORD_")) return;
   if (/\$[{A-Z_]|^~\//.test(value))
     yield `is taken as it is written, because $NAME and ~ are not expanded: write the full value of ${name}`;
   if (isRepeated) yield `replaces an earlier line with ${name}: keep one line, and separate the items of a list with commas`;
+}
+
+/** Concord reads these for programs that were written for other stores. */
+const OTHER_VARIABLES = ["PORT", "HOST"];
+
+/** The flag that a name spells in any other way than its variable does, such as `token-file`, `tokenFile` or `concord_token_file`. */
+function flagMeantBy(name: string, flags: readonly string[]): string | undefined {
+  const lettersOf = (text: string): string => text.toLowerCase().replace(/^-*concord|[^a-z\d]/g, "");
+  const flag = flags.find((one) => lettersOf(one) === lettersOf(name));
+  if (flag === undefined) return /^-*([a-z]+(?:-[a-z]+)*)$/.exec(name)?.[1];
+  return name === environmentName(flag) || OTHER_VARIABLES.includes(name) ? undefined : flag;
 }
 
 const BAD_QUOTES = "has a quote that is not closed, or text after the closing quote";

@@ -14,17 +14,19 @@ import { aged } from "../../lib/client/formats/ageing.ts";
 import { decode } from "../../lib/client/formats/encoding.ts";
 import { linesOf } from "../../lib/client/formats/lines.ts";
 import { parseLine } from "../../lib/client/formats/pairs.ts";
-import { EXPORTED_CHARS_MAX } from "../../lib/client/formats/records.ts";
+import { EXPORTED_CHARS_MAX, isRecord } from "../../lib/client/formats/records.ts";
 import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../lib/core/data/reserved-keys.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { parsePolicyRule } from "../../lib/core/policy/names.ts";
 import { createNodeAt, type EmbeddedNode } from "../../lib/server/embedded.ts";
+import type { MemberRow } from "../../lib/server/members.ts";
 import type { BackupReport } from "../../lib/storage/backup/contents.ts";
 import { restoreBackup, type RestoreOptions } from "../../lib/storage/backup/restore.ts";
 import { filesFailure } from "../cli/exit.ts";
 import type { Progress } from "./files/progress.ts";
 import { WAITING } from "./files/load-parts.ts";
 import { createLoader, type Tally } from "./files/load.ts";
+import { Deadlines } from "./restore-deadlines.ts";
 
 export type KeyOutcome = "new" | "changed" | "kept" | "expired";
 
@@ -49,6 +51,13 @@ export interface RestoredKeys extends Tally {
   readonly expired: number;
   /** Set if no key matched: the backup's number of keys, by database. */
   readonly held?: Readonly<Record<string, number>>;
+}
+
+/** A restored key is a new write, so it merges with those that an absent member has not sent yet. Voters discard such writes. */
+export async function absentMembers(client: Client): Promise<string[]> {
+  if ((await client.status()).primary?.voters !== undefined) return [];
+  const { members = [] } = JSON.parse((await client.request("GET", "/v1/members")).text) as { readonly members?: readonly MemberRow[] };
+  return members.filter(({ state }) => state !== "up").map(({ name, addresses, id }) => name || (addresses[0] ?? id));
 }
 
 export async function restoreInto(client: Client, options: RestoreInto): Promise<RestoredKeys & { readonly backup: BackupReport }> {
@@ -85,7 +94,9 @@ interface OpenBackup {
 
 async function copyKeys({ node, keys, ageMs }: OpenBackup, client: Client, options: RestoreInto): Promise<RestoredKeys> {
   const { prefix, match, database, overwrites, revives, dryRun = false, stopping, onKeys, onWait, onProgress } = options;
-  const loader = createLoader({ client, hasFailover: false, dryRun, onlyNew: !overwrites, keys: undefined, list: true, onKeys, onWait });
+  const deadlines = overwrites ? new Deadlines(client, dryRun) : undefined;
+  const listeners = { onKeys, onWait, onEqual: deadlines?.restore.bind(deadlines) };
+  const loader = createLoader({ client, hasFailover: false, dryRun, onlyNew: !overwrites, keys: undefined, list: true, ...listeners });
   const get = async (path: string): Promise<Response> => {
     const response = await node.fetch(new Request(`http://localhost/v1/${path}`));
     if (response.status !== 200) throw new Error(`the restored node failed to export: ${await response.text()}`);
@@ -105,6 +116,7 @@ async function copyKeys({ node, keys, ageMs }: OpenBackup, client: Client, optio
       const intact = lines.filter((line) => !WAITING.test(line)).map((line) => parseLine(line, ++number));
       const chosen = intact.filter(({ key = "" }) => match?.matches(splitDatabase(key).key) !== false);
       const left = chosen.map((record) => aged(record, ageMs(), revives));
+      for (const record of left) if (record !== undefined && isRecord(record)) deadlines?.note(record);
       const gone = chosen.filter((_, at) => left[at] === undefined).map(({ key }) => key!);
       matched += chosen.length;
       expired += gone.length;

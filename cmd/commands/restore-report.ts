@@ -13,15 +13,17 @@ export function createRestoreReport(stdout: Output, { json, list, dryRun }: Read
   const skipped: string[] = [];
   let hasBegun = false;
   let named = 0;
+  // The restore goes on after its reader has gone. cmd/main.ts reports any other error of the output.
+  const print = (text: string): Promise<void> => writeAll(stdout, text).catch(() => undefined);
   return {
     async onKeys(outcome: KeyOutcome, keys: readonly string[]): Promise<void> {
       if (outcome !== "expired") named += keys.length;
       if (outcome === "kept") skipped.push(...keys.slice(0, SKIPPED_SHOWN - skipped.length));
       if (keys.length === 0 || !(list || (json && outcome === "kept"))) return;
-      if (!json) return writeAll(stdout, keys.map((key) => `${WORDS[outcome]}\t${keyText(key)}\n`).join(""));
+      if (!json) return print(keys.map((key) => `${WORDS[outcome]}\t${keyText(key)}\n`).join(""));
       const before = hasBegun ? "," : '{"keys":[';
       hasBegun = true;
-      return writeAll(stdout, before + keys.map((key) => JSON.stringify({ ...splitDatabase(key), outcome })).join());
+      return print(before + keys.map((key) => JSON.stringify({ ...splitDatabase(key), outcome })).join());
     },
 
     /** Prints the counts, and returns the notes for standard error. */

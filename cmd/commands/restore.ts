@@ -36,7 +36,7 @@ const args = {
   },
   expired: { type: "boolean", description: "With --node: also restores what has expired, with the time that it had left in the backup." },
   list: { type: "boolean", description: "With --node: prints each key to restore, overwrite or skip, and each that has expired." },
-  overwrite: { type: "boolean", description: "With --node: also restores keys that have changed since the backup." },
+  overwrite: { type: "boolean", description: "With --node: also restores keys whose value or TTL has changed since the backup." },
   "dry-run": {
     type: "boolean",
     description: "Only checks the backup. With --node: counts the keys that would be restored, without writing.",
@@ -45,6 +45,9 @@ const args = {
   "tls-ca": CLIENT_FLAGS["tls-ca"],
   json: { type: "boolean", description: "Prints the result as JSON." },
 } as const;
+
+const UNSENT_WRITES =
+  "Writes that are only there may count twice, or conflict with the restored keys. Bring every member back first, and let it catch up";
 
 export const restore = createCommand({
   name: "restore",
@@ -126,8 +129,11 @@ async function intoCluster(
 ): Promise<number> {
   const { prefix = "", match, database, overwrite, expired, list, json, "dry-run": dryRun } = flags;
   const scope = { prefix, database: databaseIn(database), match: await readPattern(match) };
-  await warnOfScope("restore", overwrite ? doubtsAbout({ prefix, match, database }, sources, terminal) : [], !dryRun, terminal);
-  const { restoreInto } = await import("./restore-into.ts");
+  const { absentMembers, restoreInto } = await import("./restore-into.ts");
+  const absent = await withClient({ ...flags, database: undefined }, absentMembers);
+  const doubts = overwrite ? doubtsAbout({ prefix, match, database }, sources, terminal) : [];
+  if (absent.length > 0) doubts.push(`no contact with ${absent.join(", ")}. ${UNSENT_WRITES}`);
+  await warnOfScope("restore", doubts, !dryRun, terminal);
   const report = createRestoreReport(terminal.stdout, { json, list, dryRun });
   const onKeys: typeof report.onKeys = (outcome, keys) => {
     if (list || json) progress.clear();

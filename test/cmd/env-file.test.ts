@@ -10,7 +10,7 @@ async function load(t: ExecutionContext, text: string | Buffer) {
   const path = join(await temporaryFolder(t), "settings");
   writeFileSync(path, text);
   const [env, warnings] = [{}, [] as string[]];
-  loadEnvFiles([`--env-file=${path}`], env, (warning) => warnings.push(warning.replace(path, "FILE")));
+  loadEnvFiles([`--env-file=${path}`], env, (warning) => warnings.push(warning.replace(path, "FILE")), ["token-file", "port"]);
   return { env, warnings };
 }
 
@@ -71,4 +71,19 @@ test("a valid line that will not do what it seems to keeps its meaning, and gets
 test("an empty file and the null device are valid", async (t) => {
   t.deepEqual(await load(t, ""), { env: {}, warnings: [] });
   t.deepEqual(loadEnvFiles([`--env-file=${devNull}`], {}, t.fail), []);
+});
+
+test("any other spelling of a flag's variable gets a warning, and other programs' variables get none", async (t) => {
+  const warning = "--env-file: line 1 of FILE sets nothing in Concord: for the flag --token-file, write CONCORD_TOKEN_FILE=value";
+  for (const name of [
+    "concord_token_file",
+    "token_file",
+    "TOKEN_FILE",
+    "tokenFile",
+    "CONCORD-TOKEN-FILE",
+    "CONCORD_TOKENFILE",
+    "concord.token.file",
+  ])
+    t.deepEqual((await load(t, `${name}=tokens`)).warnings, [warning], name);
+  t.deepEqual((await load(t, "PORT=1\nNODE_OPTIONS=\nhttps_proxy=")).warnings, []);
 });

@@ -3,6 +3,9 @@ import { spawn } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
+import { testWithNamespaces } from "../support/conditions.ts";
+import { freePort } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { startTimedNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -140,6 +143,34 @@ test("a closed pipe is not an error: ls | head", async (t) => {
   const { stdout, stderr } = await shell(`{ ${concord} ls; echo "exit code $?" >&2; } | head -n 1`, env);
   t.regex(stdout, /^key 0 x+\n$/);
   t.is(stderr, "exit code 0\n");
+});
+
+test("a command that changes data finishes although its output is closed", async (t) => {
+  const [node, folder] = [await startTimedNode(t, { log: { silent: true } }), await temporaryFolder(t)];
+  await node.kv.write(Array.from({ length: 3_000 }, (_, i) => ({ key: `key ${i}`, value: Buffer.from(`"${"x".repeat(2_000)}"`) })));
+  const env = { CONCORD_NODE: node.url, TMPDIR: folder };
+  await shell(`${concord} backup ${folder}/backup && ${concord} export --out=${folder}/export`, env);
+  for (const command of [`restore ${folder}/backup --list`, `import ${folder}/export`]) {
+    await node.command("FLUSHALL");
+    await shell(`{ ${concord} ${command} --node=${node.url} 2>&1; echo $? > ${folder}/code; } | true`, env);
+    t.deepEqual([readFileSync(`${folder}/code`, "utf8"), await node.command("DBSIZE")], ["0\n", "(integer) 3000"], command);
+  }
+  t.deepEqual(readdirSync(folder).sort(), ["backup", "code", "export"]);
+});
+
+testWithNamespaces("the folder of a running node is refused also from another PID namespace", async (t) => {
+  const home = await temporaryFolder(t);
+  const node = await new NodeProcess(t, await freePort(), { folder: `${home}/data` }).start();
+  const command = `unshare --user --map-root-user --pid --fork --mount-proc ${concord} backup ${home}/file --data=${home}/data`;
+  t.regex((await shell(command)).stderr, new RegExp(`is open in process ${node.pid}: stop that node`));
+  await node.end("SIGKILL");
+  t.like(await shell(command), { code: 0 });
+});
+
+test("a settings file that misspells a variable gets a warning", async (t) => {
+  const file = join(await temporaryFolder(t), "settings");
+  writeFileSync(file, "concord_token_file=tokens\n");
+  t.regex((await shell(`${concord} --version --env-file=${file}`)).stderr, /for the flag --token-file, write CONCORD_TOKEN_FILE/);
 });
 
 test("a missing key is exit code 1, a missing node 3, each in one line", async (t) => {

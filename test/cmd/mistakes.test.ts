@@ -234,3 +234,30 @@ test("doctor explains a node that was once started with --copies, and the way ba
   await runCommand(restore, [file, at, "--match=own"]);
   await until("n2 to have all keys", () => empty.kv.get("a") && empty.kv.get("own"), [n1, empty]);
 });
+
+test("--overwrite rolls a changed deadline back, in any database and for any size, and then finds nothing to do", async (t) => {
+  const lines = ["SET cut 1 EX 864000", "SET same 1 EX 864000", "SELECT 3", "HSET longer a 1", "EXPIRE longer 1000"];
+  const { node, send, at, file } = await start(t, lines);
+  await node.kv.write([{ key: "large", value: Buffer.alloc(900_000), contentType: "application/octet-stream", ttlMs: 864_000_000 }]);
+  await runCommand(backup, [file, at]);
+  for (const line of ["EXPIRE cut 600", "EXPIRE large 600", "SELECT 3", "EXPIRE longer 9000"]) await send(line);
+  const run = async (...flags: string[]) => (await runCommand(restore, [file, at, ...flags])).stdout;
+  t.is(await run(), "0 keys restored, 4 unchanged\n");
+  t.regex(await run("--overwrite", "--dry-run", "--list"), /^(?:overwrite\t(?:"cut"|"large"|"longer" in database 3)\n){3}dry run/);
+  t.is(await run("--overwrite"), "3 keys restored, 1 unchanged\n");
+  t.regex(await send("TTL longer"), /^:(?:[89]\d\d|1000)$/);
+  for (const key of ["cut", "large"]) t.regex(await node.command(`TTL ${key}`), / 86\d{4}$/);
+  t.is(await run("--overwrite"), "0 keys restored, 4 unchanged\n");
+});
+
+test("a restore warns of a member that is away, before it writes", async (t) => {
+  const [a, b] = await startCluster(t, 2, (at) => ({ name: "ab"[at]! }));
+  const peerIs = (status: string) => until(`b to be ${status}`, () => a!.kv.status().peers[0]?.status === status, [a!]);
+  await peerIs("alive");
+  const [file, at] = [join(await temporaryFolder(t), "file"), `--node=${a!.url}`];
+  await until("a backup", async () => (await runCommand(backup, [file, at])).exitCode === 0, [a!, b!]);
+  t.is((await runWithStreams(restore, [file, at, "--dry-run"])).stderr.includes("warning"), false);
+  await b!.stop();
+  await peerIs("dead");
+  t.regex((await runCommand(restore, [file, at])).stdout, /^concord restore: warning: no contact with b\. .*may count twice/);
+});

@@ -73,6 +73,12 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   t.deepEqual(await getJson(scene, "/v1/kv/user/ada"), { name: "Ada" });
 });
 
+async function fetchFromNode3(scene: Scene): Promise<void> {
+  const isUp = async () => (await getJson<NodeReport>(scene, "/status")).peers.every(({ status }) => status === "alive");
+  await waitFor("node3 to be up", isUp);
+  await scene.page("mistakes", { from: "concord repair", before: "--list" });
+}
+
 for (const [mode, flag] of Object.entries({ "the default mode": "", voters: "--voters=node1,node2,node3", "a ring": "--copies=2" }))
   test.serial(`after a mistake, with ${mode}: the keys return, and a running writer loses nothing`, async (t) => {
     const scene = await Scene.open(t);
@@ -115,7 +121,12 @@ for (const [mode, flag] of Object.entries({ "the default mode": "", voters: "--v
       return replies;
     })();
     await scene.page("mistakes", { before: "concord backup" });
-    if (mode !== "a ring") await scene.page("mistakes", { from: "concord backup", before: "--list" });
+    if (mode !== "a ring") {
+      await scene.page("mistakes", { from: "concord backup", before: "concord repair" });
+      await serve(3, "");
+      await notices(scene, "is not alone: it keeps the members in its folder (node", async () => undefined);
+    }
+    if (mode === "the default mode") await fetchFromNode3(scene);
     t.like(await scene.page("mistakes", { from: "--list", before: "user:2" }), ['restore\t"cart:1"']);
     await scene.page("mistakes", { from: "user:2", before: "job:" });
     t.deepEqual([await send("GET user:2"), await send("EXISTS user:22")], ["$Bob", ":0"]);
@@ -130,17 +141,46 @@ for (const [mode, flag] of Object.entries({ "the default mode": "", voters: "--v
     t.is(await writer("LLEN today"), `:${replies.length}`);
     t.deepEqual([await send("HGET user:1 name"), await send("GET user:22")], ["$Ann", "$Cy"]);
     if (mode === "a ring") return;
-    await serve(3, "");
-    await notices(scene, "is not alone: it keeps the members in its folder (node", async () => undefined);
     await settled([8001, 8002, 8003]);
     t.is((await getJson<{ readonly value: string }>(scene, "/store/key?key=user:22", 8003)).value, "Cy");
   });
+
+test.serial("after a mistake, the writes that only an absent member has count once", async (t) => {
+  const scene = await Scene.open(t);
+  const peers = [8001, 8003].map((port) => `http://localhost:${scene.port(port)}`);
+  const start = (n: number) => scene.node(8000 + n, { name: `node${n}`, folder: scene.path(`data/node${n}`), peers });
+  const [first, third] = [await start(1), await start(3)];
+  for (const line of ["INCRBY count 1000", "RPUSH jobs old", "XADD log 1-1 n old"]) await third.command(line);
+  await waitFor("equal hashes", () => first.kv.hash() === third.kv.hash());
+  await first.stop();
+  for (const line of ["INCR count", "RPUSH jobs unsent", "XADD log 2-1 n unsent"]) await third.command(line);
+  await third.stop();
+  const nodes = [await start(1)];
+  await nodes[0]!.command("FLUSHALL");
+
+  await scene.page("mistakes", { from: "concord backup", before: "concord repair" });
+  t.regex((await scene.page("mistakes", { from: "--list", before: "user:2" })).join(), /warning: no contact with node3/);
+  nodes.push(await start(3));
+  await fetchFromNode3(scene);
+  const report = (await scene.page("mistakes", { from: "--list", before: "--data=" })).join("\n");
+  t.notRegex(report, /warning/);
+  for (const [, key] of /skipped ".*/.exec(report)![0].matchAll(/"(\w+)"/g)) {
+    scene.replace({ "user:1": key! });
+    await scene.page("mistakes", { from: "--overwrite" });
+  }
+  await waitFor("equal hashes", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash());
+  for (const { port } of nodes) {
+    const send = await connectLines(t, port);
+    const replies = [await send("GET count"), await send("LRANGE jobs 0 -1"), await send("XRANGE log - +")];
+    t.deepEqual(replies, ["$1001", "[$old $unsent]", "[[$1-1 [$n $old]] [$2-1 [$n $unsent]]]"]);
+  }
+});
 
 test.serial("the pages that use npm start: the first steps, a conflict and a cut link", async (t) => {
   const scene = await Scene.open(t);
   await scene.prepare("npm start");
   // Each example has its own shell, so this one must also call the function. The quotes keep the scene from replacing its name.
-  scene.replace({ '"$@"; }': '"$@"; }; "concord" put --help' });
+  scene.replace({ '"$@"; }': '"$@"; }; "concord" help put' });
   t.regex((await scene.page("getting-started", { before: "concord serve" })).join(), /concord put/);
   await scene.page("conflicts");
   await scene.page("local-cluster");
@@ -192,8 +232,7 @@ test.serial("the page on several sites", async (t) => {
 // e2e/roll-out.test.ts runs these settings behind nginx.
 test.serial("the page on rolling out a star", async (t) => {
   const scene = await Scene.open(t);
-  scene.replace({ "https://hub.example.org": "http://localhost:8001", "--id=hub": "--id=hub --port=8001" });
-  scene.replace({ "--id=shop1": "--id=shop1 --port=8002" });
+  scene.replace({ "https://hub.example.org": "http://localhost:8001" });
   for (const argv of ["cluster.key", "--tokens tokens"]) await scene.prepare(`concord keygen ${argv}`);
   await scene.page("roll-out");
   t.truthy(await waitFor("the shop to join", () => scene.lastLines.find((line) => line.includes("All peers are up"))));
@@ -248,16 +287,11 @@ test.serial("the other ways to start agreed keys", async (t) => {
   t.is(await getJson(scene, "/v1/kv/key1"), 1);
 });
 
-/** ioredis waits one second for the slots, which a busy machine can miss. */
-const PATIENT = "slotsRefreshTimeout: 60_000";
-
 test.serial("the pages of the ring", async (t) => {
   const scene = await Scene.open(t);
   await scene.page("ring", { before: "createCluster" });
-  scene.replace({ "}]);": `}], { ${PATIENT} });` });
-  const imports = 'import { Cluster } from "ioredis"; import { createCluster } from "redis";';
   const use = 'console.log(await ioredis.ping(), await nodeRedis.sendCommand(undefined, true, ["PING"])); process.exit();';
-  t.deepEqual(await scene.page("ring", { from: "createCluster", before: "dnsLookup", around: [imports, use] }), ["PONG PONG"]);
+  t.deepEqual(await scene.page("ring", { from: "createCluster", before: "dnsLookup", around: ["", use] }), ["PONG PONG"]);
   await scene.page("operating-a-ring", { before: "concord forget" });
   await scene.stop();
 
@@ -288,13 +322,11 @@ test.serial("the cluster client with TLS and a token", async (t) => {
   // The certificate names no IP address.
   await fillCertificateFolder(scene.path("certs"), [["localhost"]], 1, Date.now());
   scene.replace({ "n1.example.org": "localhost", "process.env.TOKEN": JSON.stringify(WRITE_TOKEN) });
-  scene.replace({ "dnsLookup:": `${PATIENT}, dnsLookup:` });
   const tls = "--tls-cert=certs/localhost.crt --tls-key=certs/localhost.key --tls-ca=certs/ca.crt";
   const secrets = `--cluster-key-file=${await clusterKeyFile(t)} --token-file=${await tokenFile(t)} ${tls}`;
   const ring = "--memory --copies=1 --partitions=8 --timeout=60 --peers=https://localhost:8001,https://localhost:8002";
   for (const port of [8001, 8002])
     await scene.prepare(`concord serve --port=${port} --address=https://localhost:${port} ${ring} ${secrets}`);
-  const imports = 'import { readFileSync } from "node:fs"; import { Cluster } from "ioredis";';
   const use = `await cluster.set("town", "Bern");
     const hosts = await Promise.all(cluster.nodes("master").map((node) => node.ping().then(() => node.options.host)));
     console.log(hosts.join(), await cluster.get("town"));
@@ -304,7 +336,7 @@ test.serial("the cluster client with TLS and a token", async (t) => {
     const { nodes = [], moves = [] } = JSON.parse((await scene.prepare(`${status} || echo {}`)).at(-1)!) as Partial<RingReport>;
     return moves.length === 0 && nodes.filter(({ partitions }) => partitions.length === 4).length === 2;
   });
-  t.deepEqual(await scene.page("ring", { from: "dnsLookup", around: [imports, use] }), ["localhost,localhost Bern"]);
+  t.deepEqual(await scene.page("ring", { from: "dnsLookup", around: ["", use] }), ["localhost,localhost Bern"]);
 });
 
 test.serial("the page that replaces Redis and Sentinel", async (t) => {

@@ -70,6 +70,11 @@ const EXIT_LINE = /^exit code (\d+)$/;
 /** Addresses in the pages that are not this test's own. */
 const FOREIGN = /example\.org|\b(?:10\.0\.0\.\d|0\.0\.0\.0)\b|\/\/etcd\d|(?<![\w.])(?:1883|2379|6379|50051|700\d|808\d)(?![\w.])/;
 
+/** A flag of a command, or an option in a program. */
+const OPTION = /(?<![\w-])--?[a-z][\w-]*|\b\w+: /g;
+/** These only move a default address. */
+const ADDRESS_OPTIONS = ["-h", "-p", "--first-port"];
+
 /** Selects the examples from the first one that contains `from` up to, and without, the next one that contains `before`. */
 export interface Part {
   readonly from?: string;
@@ -117,8 +122,12 @@ export class Scene {
   }
 
   /** Replaces text in later examples that stands for another machine, a port that may be in use, or the reader's own value. */
-  replace(pairs: Readonly<Record<string, string | number>>): void {
-    for (const [from, to] of Object.entries(pairs)) this.#replacements.set(from, String(to));
+  replace(pairs: Readonly<Record<string, string>>): void {
+    for (const [from, to] of Object.entries(pairs)) {
+      const added = to.match(OPTION)?.find((option) => !from.includes(option) && !ADDRESS_OPTIONS.includes(option));
+      if (added !== undefined) throw new Error(`${added} belongs into the page: its commands must run as they are written`);
+      this.#replacements.set(from, to);
+    }
   }
 
   /** Starts a node that a page takes for granted, in this process. */

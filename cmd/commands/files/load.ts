@@ -4,13 +4,15 @@ import type { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { partsOf, type Parts } from "../../../lib/client/formats/collection-parts.ts";
 import { splitDatabase } from "../../../lib/core/data/reserved-keys.ts";
 import { loadParts, refusalOf } from "./load-parts.ts";
-import { createRequests, type ImportMode, type RequestOptions } from "./requests.ts";
+import { createRequests, type ImportMode, type ImportRequests, type RequestOptions } from "./requests.ts";
 
 export interface LoadOptions extends RequestOptions, ImportMode {
   /** Collects the keys, so that records with the same key are applied in order. Undefined if keys are known to be unique. */
   readonly keys: KeySet | undefined;
   /** With `list`: gets the keys that differ from the node's. */
   readonly onKeys?: ((outcome: "new" | "changed" | "kept", keys: readonly string[]) => Promise<void>) | undefined;
+  /** With `list`: gets each record that the node takes as equal, and resolves with whether it has changed the key after all. */
+  readonly onEqual?: ((record: ImportRecord) => Promise<boolean>) | undefined;
 }
 
 export interface Tally {
@@ -76,7 +78,7 @@ export function createLoader(options: LoadOptions): Loader {
   };
 
   const send = async (sent: readonly ImportRecord[], body: string): Promise<void> => {
-    const response = await requests.post(body, options);
+    const response = await recheckEqual(await requests.post(body, options), sent, options);
     for (const name of ["new", "changed", "equal", "kept"] as const) tally[name] += response[name];
     for (const { line, key, why } of response.refused) refuse({ line: sent[line]?.line ?? 0, key: key ?? sent[line]?.key, why });
     for (const name of response.ignored ?? []) tally.ignored.add(name);
@@ -121,7 +123,8 @@ export function createLoader(options: LoadOptions): Loader {
     const refusal = parts.lines.every(fitsRequest) ? await refusalOf(requests, parts) : TOO_LARGE;
     // A key that is stored as one value, such as an agreed key, may still accept the whole record.
     if (refusal !== undefined) return sendWhole(record, refusal);
-    const outcome = await loadParts(requests, record.key, parts, options);
+    const loaded = await loadParts(requests, record.key, parts, options);
+    const outcome = loaded === "equal" && (await options.onEqual?.(record)) === true ? "changed" : loaded;
     if (typeof outcome !== "string") return refuse({ line: record.line, key: record.key, why: outcome.why });
     tally[outcome]++;
     if (outcome !== "equal") await options.onKeys?.(outcome, [record.key]);
@@ -149,6 +152,22 @@ export function createLoader(options: LoadOptions): Loader {
       trimRejections();
       return tally;
     },
+  };
+}
+
+type Imported = Awaited<ReturnType<ImportRequests["post"]>>;
+
+async function recheckEqual(response: Imported, sent: readonly ImportRecord[], { onEqual }: LoadOptions): Promise<Imported> {
+  const { lines, refused, equal, changed } = response;
+  if (onEqual === undefined || lines === undefined) return response;
+  const others = new Set([...lines.new, ...lines.changed, ...lines.kept, ...refused.map(({ line }) => line)]);
+  const areChanged = await Promise.all(sent.map(async (record, line) => !others.has(line) && onEqual(record)));
+  const more = [...sent.keys()].filter((line) => areChanged[line]);
+  return {
+    ...response,
+    equal: equal - more.length,
+    changed: changed + more.length,
+    lines: { ...lines, changed: [...lines.changed, ...more] },
   };
 }
 

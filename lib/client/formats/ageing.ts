@@ -1,7 +1,7 @@
 /** Shortens the TTLs of an exported key by the age of the export, so that the key expires when it would have. */
 import { elementsOf, membersOf } from "../../core/json/json-parts.ts";
 import { validateJson } from "../../core/json/json.ts";
-import { isRecord, type Parsed } from "./records.ts";
+import { isRecord, type ImportRecord, type Parsed } from "./records.ts";
 import { jsonObject } from "./values.ts";
 
 /** As JSON text, by name. */
@@ -26,6 +26,13 @@ export function aged(parsed: Parsed, ageMs: number, revives = false): Parsed | u
   if (first === undefined) return undefined;
   if (others.length > 0) first.set("siblings", `[${others.map((other) => jsonObject([...other])).join(",")}]`);
   return { ...parsed, fields: jsonObject([...first]).slice(1) };
+}
+
+/** The TTL of a record's visible value. */
+export function ttlMsOf({ fields }: ImportRecord): number | undefined {
+  const checked = MAY_EXPIRE.test(fields) ? validateJson(`{${fields}`, { depthMax: DEPTH_MAX }) : undefined;
+  const seconds = checked?.ok === true ? membersOf(checked.text)?.get("ttl") : undefined;
+  return seconds === undefined ? undefined : Number(seconds) * 1_000;
 }
 
 /** Returns false if no time is left. */

@@ -1,5 +1,5 @@
 /** Makes a backup from the folder of a stopped node. Opening a store writes to it, so this works on a temporary copy. */
-import { mkdtemp, readFile, rm, stat } from "node:fs/promises";
+import { mkdtemp, readFile, readlink, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { DEFAULT_DIGEST_KEY } from "../../core/data/digest.ts";
@@ -15,6 +15,7 @@ import { readRestoredMembers } from "../../storage/backup/members.ts";
 import { withCopies } from "../../storage/backup/online-copy.ts";
 import { rescueFolder } from "../../storage/backup/rescue.ts";
 import { openLmdbStorage } from "../../storage/lmdb/lmdb.ts";
+import { askForHolder } from "../../storage/lmdb/probe.ts";
 import { readNodeId } from "../../storage/node-id.ts";
 import { readAgreedFolder } from "../agreed/folder.ts";
 import { readMembersFile } from "../members-file.ts";
@@ -69,12 +70,13 @@ async function gapsIn(folder: string): Promise<string[]> {
   return stored.length + restored.length === 0 ? gaps : [...gaps, "the agreed keys were left out, because only a running node reads them"];
 }
 
-/** The id of the process that has the folder open. Asking LMDB would rewrite its lock file. */
+/** The id of the process that has the folder open. LMDB is asked last, because that rewrites the lock file of a killed node. */
 async function holderOf(folder: string): Promise<string | undefined> {
   const lock = await stat(join(folder, "lock.mdb"), { bigint: true }).catch(() => undefined);
   const locks = await readFile("/proc/locks", "utf8").catch(() => undefined);
   // A line has the process, the device and inode, and the locked bytes. LMDB locks the first byte.
-  if (locks !== undefined) return new RegExp(`POSIX.* (\\d+) \\w+:\\w+:${lock?.ino} 0 0$`, "m").exec(locks)?.[1];
+  const visible = new RegExp(`POSIX.* (\\d+) \\w+:\\w+:${lock?.ino} 0 0$`, "m").exec(locks ?? "")?.[1];
+  if (locks !== undefined) return visible ?? (lock !== undefined && (await isInContainer()) ? askForHolder(folder) : undefined);
   // Outside Linux there is only the pid file, which also outlasts a kill.
   try {
     const pid = Number(await readFile(join(folder, "concord-pid"), "utf8"));
@@ -82,4 +84,9 @@ async function holderOf(folder: string): Promise<string | undefined> {
   } catch {
     return undefined;
   }
+}
+
+/** There /proc/locks omits the processes of other PID namespaces. The kernel gives the outermost one this number. */
+async function isInContainer(): Promise<boolean> {
+  return (await readlink("/proc/self/ns/pid").catch(() => "")) !== "pid:[4026531836]";
 }

@@ -55,6 +55,14 @@ export async function probe(folder: string, fresh: boolean): Promise<void> {
   if (problem !== undefined) throw damagedStore(folder, problem);
 }
 
+/** The process that has the folder open, by its id in its own namespace. Undefined also if the file cannot be read. */
+export async function askForHolder(folder: string): Promise<string | undefined> {
+  const hasStopped = (await stat(join(folder, STARTS_FILE)).catch(() => undefined)) === undefined;
+  if (hasStopped) return undefined;
+  const { exitCode, output } = await readInChild(folder, 0, GIVE_UP_MS);
+  return exitCode === 0 ? (JSON.parse(output) as Finding).holders?.[0]?.toString() : undefined;
+}
+
 /** LMDB leaves an empty file if it is killed while creating one. */
 async function hasData(folder: string): Promise<boolean> {
   try {
