@@ -58,6 +58,11 @@ export function resultOf<T>(step: IteratorResult<Pause, T>): T | undefined {
   return step.done === true ? step.value : undefined;
 }
 
+/** Work that needs no step. */
+export function* finished<T>(result: T): Steps<T> {
+  return result;
+}
+
 export function atOnce<T>(steps: Steps<T>): T {
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
 }

@@ -8,7 +8,7 @@ export function countInSmallSteps(): () => void {
   const changes = [
     [BLOCKS, { rows: 2, followedRows: 24, bytesMax: 4_000 }],
     [COUNT_STEP, { rows: 3 }],
-    [SEEK, { members: 1 }],
+    [SEEK, { members: 1, fromFarEnd: 1 }],
   ] as const;
   const before = changes.map(([settings]) => ({ ...settings }));
   for (const [settings, small] of changes) Object.assign(settings, small);

@@ -101,8 +101,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [0, 0],
     effect: "read",
     keys: NO_KEYS,
-    readsAllKeys: true,
-    about: "Returns a random key; the distribution is not uniform",
+    about: "Returns a random key",
     run: randomKey,
   },
   {
@@ -280,14 +279,17 @@ function expireCommand(name: string, time: string, unit: string): Command {
   };
 }
 
+function betweenCounts(): Promise<boolean> {
+  return new Promise((resolve) => setImmediate(resolve, true));
+}
+
 export async function countKeys(keyspace: Keyspace, database: number): Promise<number> {
-  const between = (): Promise<boolean> => new Promise((resolve) => setImmediate(resolve, true));
   const { sources } = keyspace;
   const areAllHere = sources.covering("").every((source) => source === sources.local);
-  if (!areAllHere || database !== 0) return (await keyspace.count({ prefix: databasePrefix(database) }, between)).count;
+  if (!areAllHere || database !== 0) return (await keyspace.count({ prefix: databasePrefix(database) }, betweenCounts)).count;
   // The node knows the total of all databases without reading any keys.
   const keys = keyspace.kv.keyCount();
-  return Math.max(0, keys - (await keyspace.count({ prefix: OTHER_DATABASES }, between)).count);
+  return Math.max(0, keys - (await keyspace.count({ prefix: OTHER_DATABASES }, betweenCounts)).count);
 }
 
 const EVERY_KEY: KeyPattern = { prefixes: [""], matches: () => true };
@@ -371,8 +373,7 @@ type Listed = readonly { readonly key: string; readonly value: KvValue }[];
  */
 function asDrafted({ drafts, values }: CommandContext, stored: Listed, prefix: string | undefined): Listed {
   if (drafts === undefined) return stored;
-  const isInDatabase = (key: string): boolean => databasePrefix(splitDatabase(key).database) === prefix;
-  const created = prefix === undefined ? [] : drafts.flatMap((draft) => draft.created()).filter(isInDatabase);
+  const created = prefix === undefined ? [] : createdIn(drafts, prefix);
   const storedValues = new Map(stored.map(({ key, value }) => [key, value]));
   return [...new Set([...storedValues.keys(), ...created])].flatMap((key) => {
     const value = drafts.some((draft) => draft.hasChanged(key)) ? values.kv.get(key) : storedValues.get(key);
@@ -380,18 +381,25 @@ function asDrafted({ drafts, values }: CommandContext, stored: Listed, prefix: s
   });
 }
 
-/** Picks a random position between the first and the last key, then one of the keys that follow it. */
-async function randomKey({ keyspace, database }: CommandContext): Promise<Reply> {
+/** The keys with this database's prefix that the transaction has created. */
+function createdIn(drafts: CommandContext["drafts"] = [], prefix: string): string[] {
+  return drafts.flatMap((draft) => draft.created()).filter((key) => databasePrefix(splitDatabase(key).database) === prefix);
+}
+
+/** After this many draws, nearly all stored keys have expired or been deleted. */
+const DRAWS_MAX = 32;
+
+async function randomKey(store: CommandContext): Promise<Reply> {
+  const { keyspace, database, drafts, values } = store;
   const prefix = databasePrefix(database);
-  const first = (await keyspace.list({ prefix, ...PAGE, limit: 1 })).entries[0]?.key;
-  const last = (await keyspace.list({ prefix, ...PAGE, limit: 1, reverse: true })).entries[0]?.key;
-  if (first === undefined || last === undefined) return null;
-  let shared = 0;
-  while (shared < first.length && first[shared] === last[shared]) shared++;
-  const [from, to] = [first, last].map((key) => key.charCodeAt(shared) || 0) as [number, number];
-  // All other characters count as one beside ASCII. Otherwise one binary key, which sorts last, would be picked nearly always.
-  const place = String.fromCharCode(from + Math.floor(Math.random() * ((from < 0x80 ? Math.min(to, 0x80) : to) - from + 1)));
-  const start = shared === first.length ? first : first.slice(0, shared) + place;
-  const { entries } = await keyspace.list({ prefix, start, ...PAGE, limit: 100 });
-  return keyReply((entries[Math.floor(Math.random() * entries.length)]?.key ?? first).slice(prefix.length));
+  for (let draws = 0; draws < DRAWS_MAX; draws++) {
+    const key = await keyspace.draw({ prefix, others: createdIn(drafts, prefix), random: Math.random }, betweenCounts);
+    if (key === undefined) break;
+    const isDrafted = drafts?.some((draft) => draft.hasChanged(key)) === true;
+    const reader = isDrafted ? values.kv : await keyspace.reader([key], { omitsMembers: true });
+    if (reader.get(key) !== undefined) return keyReply(key.slice(prefix.length));
+  }
+  for await (const keys of matchingKeys(store, EVERY_KEY))
+    if (keys.length > 0) return keyReply(keys[Math.floor(Math.random() * keys.length)]!);
+  return null;
 }

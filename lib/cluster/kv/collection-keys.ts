@@ -31,7 +31,7 @@ interface KeyRange {
 interface View {
   readonly get: RangeReader["get"];
   range(read: ReadRange, range: KeyRange, limit: number, isReverse: boolean): StoragePage;
-  count(count: CountRange, range: KeyRange, limit: number): StorageCount;
+  count(count: CountRange, range: KeyRange, limit: number, max?: number): StorageCount;
 }
 
 /** Whether a list or a watch with this prefix covers the key. Both are byte strings. */
@@ -44,6 +44,12 @@ export function isCoveredBy(prefix: string, key: string): boolean {
 export function clientKeys(storage: RangeReader, prefix: string | undefined, hasCollections: boolean): RangeReader {
   const keys = hasCollections ? withCollections(storage) : storage;
   return prefix?.startsWith(OTHER_DATABASES) === true ? keys : withoutReserved(keys);
+}
+
+/** The same keys in parts that are not merged, so that a count can stop at a rank. */
+export function clientKeysInParts(storage: RangeReader, prefix: string | undefined): RangeReader[] {
+  const partitions = storage instanceof MergedReader ? storage.readers : [storage];
+  return partitions.flatMap((rows) => [rows, renamed(rows, LISTED, ENTRY)]).map((rows) => clientKeys(rows, prefix, false));
 }
 
 /** A key with several types also appears among the keys with several values, where it may then occur twice. */
@@ -63,9 +69,9 @@ function renamed(storage: RangeReader, storedAs: StorageKey, shownAs: StorageKey
       const { rows, more } = read(toStored(from), toStored(to), limit);
       return { rows: rows.map(({ key }) => ({ key: toShown(key), value: NO_VALUES })), more };
     },
-    count(countStored, { from, to }, limit) {
+    count(countStored, { from, to }, limit, max) {
       if (!from.startsWith(shownAs)) return { count: 0, next: undefined };
-      const { count, next } = countStored(toStored(from), toStored(to), limit);
+      const { count, next } = countStored(toStored(from), toStored(to), limit, max);
       return { count, next: next && toShown(next) };
     },
   });
@@ -99,10 +105,10 @@ function readAroundReserved(read: ReadRange, range: KeyRange, limit: number, isR
   return { rows: [...head.rows, ...tail.rows], more: tail.more };
 }
 
-function countAroundReserved(countStored: CountRange, range: KeyRange, limit: number): StorageCount {
+function countAroundReserved(countStored: CountRange, range: KeyRange, limit: number, max = Infinity): StorageCount {
   let total = 0;
   for (const { from, to } of partsAroundReserved(range)) {
-    const { count, next } = countStored(from, to, limit);
+    const { count, next } = countStored(from, to, limit, Math.max(0, max - total));
     total += count;
     if (next !== undefined) return { count: total, next };
   }
@@ -116,6 +122,6 @@ function readerOf(storage: RangeReader, view: View): RangeReader {
   const count = storage.count?.bind(storage);
   const reader: RangeReader = { get: view.get, range: (from, to, limit) => view.range(range, { from, to }, limit, false) };
   if (rangeBack !== undefined) reader.rangeBack = (from, to, limit) => view.range(rangeBack, { from, to }, limit, true);
-  if (count !== undefined) reader.count = (from, to, limit) => view.count(count, { from, to }, limit);
+  if (count !== undefined) reader.count = (from, to, limit, max) => view.count(count, { from, to }, limit, max);
   return reader;
 }

@@ -5,7 +5,7 @@
  * sized from the values read so far. 10,000 small values take one or two steps, and large values never exhaust memory.
  */
 import { decodeSiblings, siblingsIn } from "../../core/data/codec.ts";
-import type { KvCount, KvCountOptions, KvListing, KvRangeOptions, KvValue, KvListOptions } from "../../core/interface/kv.ts";
+import type { KvCount, KvCountOptions, KvListing, KvRangeOptions, KvValue, KvListOptions, RankResult } from "../../core/interface/kv.ts";
 import {
   prefixEnd,
   ENTRY,
@@ -86,8 +86,26 @@ export function countKeys(storage: RangeReader, { prefix = "", start }: KvCountO
   return { count, next: next === undefined ? undefined : keyFromBytes(next.slice(ENTRY.length)) };
 }
 
-function countByReading(storage: RangeReader, from: StorageKey, to: StorageKey): StorageCount {
-  const { rows, more } = storage.range(from, to, LIST_MAX);
+/** The keys have just been counted, so the storage knows most of the sums. */
+export function keyAtRank(parts: readonly RangeReader[], prefix: string, rank: number): RankResult {
+  const { from, to } = remainingRange(ENTRY, { prefix, limit: 1 });
+  let left = rank;
+  for (const storage of parts) {
+    let at: StorageKey | undefined = from;
+    while (left > 0 && at !== undefined) {
+      const limit = Math.min(left, LIST_MAX);
+      const { count, next }: StorageCount = storage.count?.(at, to, limit, left) ?? countByReading(storage, at, to, limit);
+      left -= count;
+      at = next;
+    }
+    const row = at === undefined ? undefined : storage.range(at, to, 1).rows[0];
+    if (row !== undefined) return { count: rank, next: undefined, key: keyFromBytes(row.key.slice(ENTRY.length)) };
+  }
+  return { count: rank - left, next: undefined };
+}
+
+function countByReading(storage: RangeReader, from: StorageKey, to: StorageKey, limit = LIST_MAX): StorageCount {
+  const { rows, more } = storage.range(from, to, limit);
   return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
 }
 

@@ -13,7 +13,7 @@ import { dotsOf, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../
 import { ConcordError } from "../../core/errors.ts";
 import { checkKey } from "../../core/interface/checks.ts";
 import type { Changed } from "../../core/store/change.ts";
-import type { Kv, KvEvent, KvReceipt, KvWriteOptions, NodeStatus } from "../../core/interface/kv.ts";
+import type { Kv, KvEvent, KvReceipt, KvWriteOptions, NodeStatus, RankOptions } from "../../core/interface/kv.ts";
 import { entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import { toKeyOperation, type KeyOperation, type LocalKv } from "../../core/interface/operation.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
@@ -28,11 +28,11 @@ import type { Totals } from "../../core/data/tally.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { valueAt } from "../../core/rows/walk.ts";
 import { worksOff } from "../../core/rows/work-off.ts";
-import { clientKeys, isCoveredBy } from "./collection-keys.ts";
+import { clientKeys, clientKeysInParts, isCoveredBy } from "./collection-keys.ts";
 import { KvCollections, rejectIfDamaged } from "./collection-kv.ts";
 import { Deletions } from "./deletions.ts";
 import { ExpiryEvents } from "./expiry-events.ts";
-import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
+import { countKeys, keyAtRank, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
 import { Translator } from "./kv-operations.ts";
 import { singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
@@ -141,7 +141,12 @@ export function createKv(deps: KvDeps): NodeKv {
         );
         return { ...listing, waiting: damagedKeysIn(storage, options, listing.cursor, incomplete) };
       }),
-    count: (options) => rejectIfDamaged(node, () => countKeys(rowsOf(partitions, options), options)),
+    count: ({ rank, ...options }: RankOptions) =>
+      rejectIfDamaged(node, () =>
+        rank === undefined
+          ? countKeys(rowsOf(partitions, options), options)
+          : keyAtRank(clientKeysInParts(stores.merged(partitions), options.prefix), options.prefix ?? "", rank),
+      ),
     conflicts: (options) =>
       rejectIfDamaged(node, () =>
         listConflicts(rowsOf(partitions, options), { ...showing(), withMembers: collections.showIfIntact }, options, (key) =>

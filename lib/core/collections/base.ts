@@ -9,9 +9,10 @@ import { isExpired, type Siblings } from "../data/entry.ts";
 import { compareStamps } from "../data/time.ts";
 import type { CollectionType } from "../interface/collections.ts";
 import { expiredDotsIn, partsShown } from "../policy/stored.ts";
+import type { Steps } from "../steps.ts";
 import { NO_ENDS } from "./ids.ts";
 import { memberOfJson } from "./member-json.ts";
-import { ALL_BY_NAME, mergeWalks, sourceOf, type Held, type MemberSource, type Span } from "./source.ts";
+import { ALL_BY_NAME, joinCandidates, mergeWalks, sourceOf, type Candidates, type Held, type MemberSource, type Span } from "./source.ts";
 import type { StoredMembers } from "./stored-members.ts";
 import type { WholeType } from "./whole.ts";
 
@@ -94,6 +95,16 @@ export class JoinedSource implements MemberSource {
 
   walk(span: Span): Iterable<Held> {
     return mergeWalks(span, this.#walkBase(span), this.#walkAdded(span));
+  }
+
+  *candidates(): Steps<Candidates> {
+    const get = (id: string) => this.get(id);
+    const old = yield* this.#base.candidates();
+    function* at(rank: number): Steps<Held | undefined> {
+      const member = yield* old.at(rank);
+      return member && get(member.id);
+    }
+    return joinCandidates(yield* this.#stored.candidates(), ({ id }) => this.#base.get(id) === undefined, { count: old.count, at });
   }
 
   *#walkBase(span: Span): Iterable<Held> {

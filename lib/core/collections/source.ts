@@ -7,7 +7,7 @@ import type { Dot } from "../data/dot.ts";
 import { GROUP_MARK } from "../data/reserved-keys.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
-import type { Steps } from "../steps.ts";
+import { finished, type Steps } from "../steps.ts";
 import { isGroupMember, talliesOf } from "./groups/members.ts";
 import { END, endsWith, NO_ENDS, SCORE_BYTES, scoreChars, type Ends } from "./ids.ts";
 
@@ -37,6 +37,26 @@ export interface Counted {
   readonly next: string;
 }
 
+/** Each member at exactly one rank. Other ranks give undefined. */
+export interface Candidates {
+  readonly count: number;
+  at(rank: number): Steps<Held | undefined>;
+}
+
+/** The candidates of two sources. `isShown` hides some of the first. */
+export function joinCandidates(first: Candidates, isShown: (member: Held) => boolean, second: Candidates): Candidates {
+  return {
+    count: first.count + second.count,
+    *at(rank) {
+      if (rank >= first.count) return yield* second.at(rank - first.count);
+      const member = yield* first.at(rank);
+      return member !== undefined && isShown(member) ? member : undefined;
+    },
+  };
+}
+
+const NO_CANDIDATES: Candidates = { count: 0, at: () => finished(undefined) };
+
 /** The part of a span that a walk reaches after this member. */
 export function spanAfter(span: Span, member: Held): Span {
   const key = sortKey(span.by, member);
@@ -51,6 +71,8 @@ export interface MemberSource {
   walk(span: Span): Iterable<Held>;
   /** Counts upwards from `from`. It may stop short of a finite `max`, and never exceeds it. Undefined if only a walk can count. */
   countUpTo?(span: Span, max: number): Steps<Counted> | undefined;
+  /** For random draws (random.ts). */
+  candidates(): Steps<Candidates>;
   /** Only for a stream: a count of members of its consumer groups (groups/members.ts), without a walk. */
   tally?(name: string): number;
   /** For a source whose members do not all have an `origin`. */
@@ -75,7 +97,7 @@ export function sortKey(by: Order, { id, score }: Held): string {
 }
 
 export function emptySource(type: CollectionType): MemberSource {
-  return { type, count: 0, ends: NO_ENDS, get: () => undefined, walk: () => [], tally: () => 0 };
+  return { type, count: 0, ends: NO_ENDS, get: () => undefined, walk: () => [], candidates: () => finished(NO_CANDIDATES), tally: () => 0 };
 }
 
 /** Merges two walks of one span that have no member in common. */
@@ -185,6 +207,12 @@ export class ChangedSource implements MemberSource {
     const { count, next } = yield* counting;
     const passed = { ...span, to: next };
     return { count: count + this.#ownKeys.countIn(passed) - this.#hiddenKeys.countIn(passed), next };
+  }
+
+  *candidates(): Steps<Candidates> {
+    const ids = this.#ownKeys.in("name");
+    const own: Candidates = { count: ids.length, at: (rank) => finished(this.#changed.get(ids[rank]!)) };
+    return joinCandidates(yield* this.#below.candidates(), ({ id }) => !this.#changed.has(id), own);
   }
 
   inWrittenOrder(): Held[] {

@@ -8,14 +8,24 @@ import { ConcordError } from "../errors.ts";
 import type { CollectionType } from "../interface/collections.ts";
 import type { Storage, StorageCount, StorageKey, StorageReader } from "../ports.ts";
 import type { Row } from "../rows/walk.ts";
-import type { Steps } from "../steps.ts";
+import { collect, type Steps } from "../steps.ts";
 import { unlessCleared } from "./derived.ts";
 import { memberIn, memberKey } from "./entries.ts";
 import { sectionOfTally, talliesOf } from "./groups/members.ts";
 import { afterScore, END, isHashed, SCORE_BYTES, scoreIn, type Ends } from "./ids.ts";
 import { KEPT_BYTES_MAX, KEPT_MEMBERS_MAX, type KeptPage, type KeptPages } from "./pages/page-cache.ts";
 import { CLEARING, decodeClearing, decodeSummary, decodeTally, orderPrefix, SUMMARY, tallyAt, valueCount, type Summary } from "./rows.ts";
-import { ALL_BY_NAME, NO_BYTES, sourceOf, spanAfter, type Counted, type Held, type MemberSource, type Span } from "./source.ts";
+import {
+  ALL_BY_NAME,
+  NO_BYTES,
+  sourceOf,
+  spanAfter,
+  type Candidates,
+  type Counted,
+  type Held,
+  type MemberSource,
+  type Span,
+} from "./source.ts";
 
 export type RowReader = StorageReader & { readonly [Name in "rangeBack" | "count"]?: Storage[Name] | undefined };
 
@@ -179,6 +189,21 @@ export class StoredMembers implements MemberSource {
   countUpTo(span: Span, max: number): Steps<Counted> | undefined {
     const isEachRowAMember = this.type === "zset" || (this.type === "list" && span.by === "name");
     return isEachRowAMember && this.#showsAllRows ? this.#countRows(span, max) : undefined;
+  }
+
+  *candidates(): Steps<Candidates> {
+    const last = { rank: 0, from: "" };
+    return { count: (yield* this.#countRows(ALL_BY_NAME, Infinity)).count, at: (rank) => this.#rowAt(rank, last) };
+  }
+
+  /** `last`: an earlier place, from which a higher rank is counted. It is moved to this row. */
+  *#rowAt(rank: number, last: { rank: number; from: string }): Steps<Held | undefined> {
+    if (rank < last.rank) Object.assign(last, { rank: 0, from: "" });
+    const { count, next } = yield* this.#countRows({ ...ALL_BY_NAME, from: last.from }, rank - last.rank);
+    Object.assign(last, { rank: last.rank + count, from: next });
+    const { prefix, from, to } = this.#rangeOf({ ...ALL_BY_NAME, from: next });
+    const [row] = yield* collect(rowsIn(this.#reader, from, to, false), (one, at) => (last.rank + at < rank ? undefined : one), 1);
+    return row && this.memberOf(keyFromBytes(row.key.slice(prefix.length)), unlessCleared(siblingsIn(row.value), this.#cleared));
   }
 
   *#countRows(span: Span, max: number): Steps<Counted> {

@@ -2,25 +2,24 @@
 import type { Collection, CollectionType, CollectionMember, MemberRange } from "../interface/collections.ts";
 import { atOnce, collect, isNewStep, type Steps } from "../steps.ts";
 import { afterScore, END, idOf, scoreChars } from "./ids.ts";
+import { DRAW_ITEMS, drawAmong, drawByRank } from "./random.ts";
 import { ALL_BY_NAME, inWrittenOrder, sortKey, type Held, type MemberSource, type Span } from "./source.ts";
-
-/** Up to this size, random members are drawn uniformly from all of them. */
-const UNIFORM_MAX = 128;
 
 /** Up to this size, a hash or a set keeps the order in which its members were written. */
 const WRITTEN_ORDER_MAX = 128;
 
-/** A random descent ends at a range of at most this many members. */
-const LEAF_MAX = 16;
-
-/** A descent reads about a hundred members. To draw more than this many, each descent also takes the members that follow. */
-const DESCENTS_MAX = 256;
+/** A collection up to this size is read whole for a random member. */
+const READ_WHOLE_MIN = 32;
 
 /** A larger collection is read whole only to draw at least half of it. */
 const READ_WHOLE_MAX = 65_536;
 
-/** From this many members on, counting them is quicker than passing them. Only tests change it. */
-export const SEEK = { members: 16 };
+/** From these offsets on, members are counted instead of passed. Only tests change them. */
+export const SEEK = {
+  members: 16,
+  /** Counts go upwards, so this seek needs a count of all members. The first pages of a leaderboard must not depend on that. */
+  fromFarEnd: 300,
+};
 
 /** A walk, of which the first `offset` members are still to be skipped. */
 export interface Remainder {
@@ -53,7 +52,8 @@ export class CollectionView implements Collection {
   /** The members that follow the first `offset` of the range. They are skipped by counting, where the source can. */
   *membersAfter(range: MemberRange, offset: number, wanted: number): Steps<Remainder> {
     const span = this.#spanOf(range, wanted);
-    const rest = offset < SEEK.members || span.from >= span.to ? undefined : yield* this.#seek(span, offset);
+    const isNear = offset < (span.reverse ? SEEK.fromFarEnd : SEEK.members);
+    const rest = isNear || span.from >= span.to ? undefined : yield* this.#seek(span, offset);
     if (rest !== undefined) return { members: this.source.walk(rest), offset: 0 };
     return { members: this.source.walk({ ...span, wanted: offset + wanted }), offset };
   }
@@ -92,9 +92,10 @@ export class CollectionView implements Collection {
     return member && atOnce(this.rankInSteps(member));
   }
 
-  rankInSteps(member: Held): Steps<number> {
+  rankInSteps(member: Held, reverse = false): Steps<number> {
     const all = this.#spanOf(undefined);
-    return this.#count({ ...all, to: sortKey(all.by, member) });
+    const key = sortKey(all.by, member);
+    return this.#count(reverse ? { ...all, from: `${key}\0` } : { ...all, to: key });
   }
 
   random(count: number, mayRepeat: boolean, random: () => number): CollectionMember[] {
@@ -102,44 +103,9 @@ export class CollectionView implements Collection {
   }
 
   *randomInSteps(count: number, mayRepeat: boolean, random: () => number): Steps<CollectionMember[]> {
-    if (this.count === 0) return [];
-    const wholeMax = Math.max(UNIFORM_MAX, 2 * count, Math.min(LEAF_MAX * count, READ_WHOLE_MAX));
-    if (this.count <= wholeMax)
-      return draw(yield* takeInSteps(this.source.walk({ ...ALL_BY_NAME, wanted: this.count })), count, mayRepeat, random);
-    const drawn: Held[] = [];
-    for (const run = Math.ceil(count / DESCENTS_MAX); drawn.length < count;) {
-      if (drawn.length > 0) yield;
-      const first = this.#descend(random);
-      drawn.push(
-        ...(run === 1 ? [first] : take(this.source.walk({ ...ALL_BY_NAME, from: first.id }), Math.min(run, count - drawn.length))),
-      );
-    }
-    if (mayRepeat) return drawn;
-    const distinct = new Map(drawn.map((member) => [member.id, member]));
-    // Members that were drawn twice are replaced by the ones that follow a random member.
-    for (const from of distinct.size < count ? [this.#descend(random).id, ""] : []) {
-      for (const member of this.source.walk({ ...ALL_BY_NAME, from }))
-        if (distinct.size >= count || !distinct.set(member.id, member)) break;
-    }
-    return [...distinct.values()];
-  }
-
-  /** Narrows the range to one random branch of the ids until few are left. Any member can be drawn, but not with equal chance. */
-  #descend(random: () => number): Held {
-    for (let span = ALL_BY_NAME; ;) {
-      const leaf = take(this.source.walk({ ...span, wanted: LEAF_MAX + 1 }), LEAF_MAX + 1);
-      if (leaf.length <= LEAF_MAX) return leaf[Math.floor(random() * leaf.length)]!;
-      const first = leaf[0]!.id;
-      const last = take(this.source.walk({ ...span, reverse: true }), 1)[0]!.id;
-      let at = 0;
-      while (first[at] === last[at]) at++;
-      const low = at < first.length ? first.charCodeAt(at) : -1;
-      const branch = low + Math.floor(random() * (last.charCodeAt(at) - low + 1));
-      if (branch < 0) return leaf[0]!;
-      const [next] = take(this.source.walk({ ...span, from: last.slice(0, at) + String.fromCharCode(branch) }), 1);
-      const from = next!.id.slice(0, at + 1);
-      span = { ...span, from, to: from + END };
-    }
+    const wholeMax = Math.max(READ_WHOLE_MIN, 2 * count, Math.min(DRAW_ITEMS * count, READ_WHOLE_MAX));
+    const drawn = this.count > wholeMax ? yield* drawByRank(this.source, count, mayRepeat, random) : undefined;
+    return drawn ?? drawAmong(yield* takeInSteps(this.source.walk({ ...ALL_BY_NAME, wanted: this.count })), count, mayRepeat, random);
   }
 
   *#count(span: Span): Steps<number> {
@@ -196,15 +162,4 @@ export function takeInSteps<T>(items: Iterable<T | undefined>, count = Infinity,
 
 export function take<T>(items: Iterable<T>, count: number): T[] {
   return atOnce(takeInSteps(items, count));
-}
-
-function draw(members: Held[], count: number, mayRepeat: boolean, random: () => number): Held[] {
-  const indexFrom = (from: number): number => from + Math.floor(random() * (members.length - from));
-  if (mayRepeat) return Array.from({ length: count }, () => members[indexFrom(0)]!);
-  const wanted = Math.min(count, members.length);
-  for (let i = 0; i < wanted; i++) {
-    const other = indexFrom(i);
-    [members[i], members[other]] = [members[other]!, members[i]!];
-  }
-  return members.slice(0, wanted);
 }

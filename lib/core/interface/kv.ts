@@ -145,6 +145,16 @@ export interface KvCountOptions {
   readonly start?: string | undefined;
 }
 
+/** Only within the cluster. */
+export interface RankOptions extends KvCountOptions {
+  /** Asks for the key that has this many before it, in any fixed order, instead of the count. Some sources ignore it. */
+  readonly rank?: number | undefined;
+}
+
+export interface RankResult extends KvCount {
+  readonly key?: string | undefined;
+}
+
 export interface KvCount {
   readonly count: number;
   /** Pass as `start` to continue; undefined at the end. */

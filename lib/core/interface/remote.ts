@@ -9,8 +9,8 @@
  * A source that cannot be reached never reads as an absent key or an empty page. Every call ends within a few seconds.
  */
 import type {
-  KvCount,
-  KvCountOptions,
+  RankResult,
+  RankOptions,
   KvEvent,
   KvHolder,
   KvListing,
@@ -102,7 +102,7 @@ export interface Source<Operation = KeyOperation> {
   write(operations: readonly Operation[], options?: RemoteWriteOptions): Promise<RemoteReceipt>;
   /** Lists only the keys of this source. The cursor is a key or a folder: all before it have been listed. */
   list(options: RemoteRangeOptions): MaybePromise<RemoteListing>;
-  count(options: KvCountOptions): MaybePromise<KvCount>;
+  count(options: RankOptions): MaybePromise<RankResult>;
   conflicts(options: KvListOptions): MaybePromise<KvListing>;
   why(key: string): Promise<KvWhy>;
   holders(key: string): Promise<KvHolder[]>;

@@ -18,17 +18,17 @@ const COUNT_STEP_MIN = 512;
 
 export class MergedReader implements RangeReader {
   readonly count?: (from: StorageKey, to: StorageKey, limit: number) => StorageCount;
-  readonly #readers: readonly RangeReader[];
+  readonly readers: readonly RangeReader[];
   #merge: Merge | undefined;
 
   constructor(readers: readonly RangeReader[]) {
-    this.#readers = readers;
+    this.readers = readers;
     if (readers.every((reader) => reader.count !== undefined)) this.count = (from, to, limit) => countAll(readers, from, to, limit);
   }
 
   /** Asks every partition, so prefer the reader of the key's own partition. */
   get(key: StorageKey): Uint8Array | undefined {
-    for (const reader of this.#readers) {
+    for (const reader of this.readers) {
       const value = reader.get(key);
       if (value !== undefined) return value;
     }
@@ -47,7 +47,7 @@ export class MergedReader implements RangeReader {
     const kept = this.#merge;
     // A damaged row leaves the merge in an unknown state.
     this.#merge = undefined;
-    const merge = kept?.narrowTo(range) === true ? kept : new Merge(this.#readers, range, limit);
+    const merge = kept?.narrowTo(range) === true ? kept : new Merge(this.readers, range, limit);
     const page = merge.take(limit);
     this.#merge = merge;
     return page;

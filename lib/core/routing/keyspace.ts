@@ -23,9 +23,11 @@ import { openGate } from "./local-source.ts";
 import {
   countAll,
   createPager,
+  drawKey,
   listAll,
   unlessUnavailable,
   type BetweenSteps,
+  type DrawOptions,
   type OnUnavailable,
   type Pager,
   type PagerOptions,
@@ -142,6 +144,10 @@ export class Keyspace {
 
   async count(options: KvCountOptions, between: BetweenSteps, onUnavailable?: OnUnavailable): Promise<Total> {
     return this.#overAll(options, () => countAll(this.sources, options, between, onUnavailable));
+  }
+
+  async draw(options: DrawOptions, between: BetweenSteps): Promise<string | undefined> {
+    return this.#overAll(options, () => drawKey(this.sources, options, between));
   }
 
   async why(key: string): Promise<KvWhy> {

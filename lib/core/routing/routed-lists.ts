@@ -93,18 +93,53 @@ export async function countAll(
   onUnavailable?: OnUnavailable,
 ): Promise<Total> {
   const { prefix = "" } = options;
-  const countAt = async (source: Source): Promise<Total> => {
-    let { count, next } = await source.count(options);
-    while (next !== undefined && (await between())) {
-      const step = await source.count({ prefix, start: next });
-      count += step.count;
-      next = step.next;
-    }
-    return { count, isComplete: next === undefined };
-  };
   const none: Total = { count: 0, isComplete: true };
   const totals = await Promise.all(
-    sources.covering(prefix).map(async (source) => unlessUnavailable(source, countAt(source), none, onUnavailable)),
+    sources.covering(prefix).map(async (source) => unlessUnavailable(source, countAt(source, options, between), none, onUnavailable)),
   );
   return { count: totals.reduce((sum, { count }) => sum + count, 0), isComplete: totals.every(({ isComplete }) => isComplete) };
+}
+
+async function countAt(source: Source, options: KvCountOptions, between: BetweenSteps): Promise<Total> {
+  const { prefix = "" } = options;
+  let { count, next } = await source.count(options);
+  while (next !== undefined && (await between())) {
+    const step = await source.count({ prefix, start: next });
+    count += step.count;
+    next = step.next;
+  }
+  return { count, isComplete: next === undefined };
+}
+
+export interface DrawOptions {
+  readonly prefix: string;
+  /** Keys that are not stored, and have the same chance. */
+  readonly others: readonly string[];
+  /** Like Math.random. */
+  readonly random: () => number;
+}
+
+/** etcd and older nodes cannot find a rank, so their key is one of this first page. */
+const DRAWN_PAGE = { limit: 1_000, bytesMax: 8 * 1024 * 1024, omitsMembers: true, omitsVersions: true } as const;
+
+/** The key at a random rank among those that `countAll` counts. It may have expired. */
+export async function drawKey(
+  sources: Sources,
+  { prefix, others, random }: DrawOptions,
+  between: BetweenSteps,
+): Promise<string | undefined> {
+  const counted = await Promise.all(
+    sources.covering(prefix).map(async (source) => ({ source, ...(await countAt(source, { prefix }, between)) })),
+  );
+  let rank = Math.floor(random() * counted.reduce((sum, { count }) => sum + count, others.length));
+  for (const { source, count } of counted) {
+    if (rank < count) {
+      const { key } = await source.count({ prefix, rank });
+      if (key !== undefined) return key;
+      const { entries } = await source.list({ prefix, ...DRAWN_PAGE });
+      return entries[Math.floor(random() * entries.length)]?.key;
+    }
+    rank -= count;
+  }
+  return others[rank];
 }

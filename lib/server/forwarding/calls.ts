@@ -2,7 +2,7 @@
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { CollectionError, type CollectionErrorReason } from "../../core/interface/collections.ts";
-import type { KvCount, KvCountOptions, KvHolder, KvOperation } from "../../core/interface/kv.ts";
+import type { RankResult, RankOptions, KvHolder, KvOperation } from "../../core/interface/kv.ts";
 import type { PrimaryNode } from "../../core/interface/primary.ts";
 import type { RemoteRangeOptions, RemoteReadOptions, RemoteWriteOptions } from "../../core/interface/remote.ts";
 import type { SentEvent, SentListing, SentReceipt, SentSnapshot, SentWhy } from "./values.ts";
@@ -41,7 +41,7 @@ export type KeyCall =
   | { readonly method: "holders"; readonly key: string }
   | { readonly method: "list"; readonly scope: Scope; readonly options: RemoteRangeOptions }
   | { readonly method: "conflicts"; readonly scope: Scope; readonly options: RemoteRangeOptions }
-  | { readonly method: "count"; readonly scope: Scope; readonly options: KvCountOptions };
+  | { readonly method: "count"; readonly scope: Scope; readonly options: RankOptions };
 
 export interface WatchCall {
   readonly method: "watch";
@@ -78,7 +78,7 @@ interface Results {
   readonly holders: KvHolder[];
   readonly list: SentListing;
   readonly conflicts: SentListing;
-  readonly count: KvCount;
+  readonly count: RankResult;
   readonly address: ClientAddress;
   readonly open: string;
   readonly begin: undefined;

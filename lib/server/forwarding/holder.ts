@@ -5,7 +5,7 @@ import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { LARGE_COLLECTION_BYTES } from "../../core/interface/collections.ts";
-import type { KvCount, KvCountOptions, KvValue } from "../../core/interface/kv.ts";
+import type { RankResult, RankOptions, KvValue } from "../../core/interface/kv.ts";
 import { toKeyOperation } from "../../core/interface/operation.ts";
 import type { Primary } from "../../core/interface/primary.ts";
 import type { Source } from "../../core/interface/remote.ts";
@@ -110,8 +110,9 @@ export class Holder {
     }
   }
 
-  async #count(scope: Scope, options: KvCountOptions): Promise<KvCount> {
+  async #count(scope: Scope, options: RankOptions): Promise<RankResult> {
     const counted = this.#deps.kv.within(this.#partitionsOf(scope));
+    if (options.rank !== undefined) return counted.count(options);
     const endMs = performance.now() + COUNT_MS;
     let { count, next } = counted.count(options);
     while (next !== undefined && performance.now() < endMs) {

@@ -32,7 +32,7 @@ const keyCalls = [
   v.object({ method: v.literal("hand-over"), to: text }),
   v.object({ method: v.picklist(["why", "holders"]), key: v.string() }),
   v.object({ method: v.picklist(["list", "conflicts"]), scope, options: range }),
-  v.object({ method: v.literal("count"), scope, options: v.object({ prefix: text, start: text }) }),
+  v.object({ method: v.literal("count"), scope, options: v.object({ prefix: text, start: text, rank: v.optional(whole) }) }),
 ] as const;
 
 const watch = v.object({ method: v.literal("watch"), scope, prefix: v.string() });

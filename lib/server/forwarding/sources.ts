@@ -49,6 +49,10 @@ export function sourceOf(servers: Servers, scope: Scope, kind: "ring" | "primary
     list: (options) => list("list", options),
     conflicts: (options) => list("conflicts", options),
     async count(options) {
+      if (options.rank !== undefined)
+        return (
+          await servers.cover(scope, (server, partitions) => server.run({ method: "count", scope: { partitions, total }, options }))
+        )[0]!;
       const counts = await servers.cover(scope, (server, partitions) => countAt(server, partitions, options));
       return { count: counts.reduce((sum, { count }) => sum + count, 0), next: counts[0]!.next };
     },

@@ -11,7 +11,7 @@ import { BLOCKS } from "../../../lib/storage/wal/count-blocks.ts";
 import { Memtable } from "../../../lib/storage/wal/memtable.ts";
 import { startVoters } from "../../server/primary/support.ts";
 import { send } from "../../support/http.ts";
-import { longTestIf } from "../../support/long.ts";
+import { longTest, longTestIf } from "../../support/long.ts";
 import { startTestNode, type TestNode } from "../../support/nodes.ts";
 import { startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
@@ -22,7 +22,7 @@ import { connectResp, type Send } from "./resp-client.ts";
 BLOCKS.rows = 16;
 const SIZES = [200, 2_000] as const;
 
-/** A count begins and ends anywhere in a block, and the descent to a random member gets deeper with the digits of the names. */
+/** A count begins and ends anywhere in a block. */
 const SLACK_ROWS = 300;
 
 let touched = 0;
@@ -106,6 +106,29 @@ async function measure({ url }: TestNode, redis: Send, size: number, round: numb
   }
   return rows;
 }
+
+longTest(
+  "a leaderboard's first pages and top ranks count few rows, after a batch that is too large for the blocks to follow",
+  async (t) => {
+    const redis = await connectResp(t, (await MODES["on a disk"]!(t)).port);
+    const { followedRows } = BLOCKS;
+    t.teardown(() => (BLOCKS.followedRows = followedRows));
+    BLOCKS.followedRows = 100;
+    await run(redis, "ZADD", "z", ...Array.from({ length: 1_000 }, (_, n) => [n, `m${n}`]).flat());
+    await run(redis, "ZRANK", "z", "m999");
+    for (const [round, line] of [
+      "ZREVRANGE z 20 29",
+      "ZRANGE z -30 -21",
+      "ZREVRANGEBYSCORE z +inf 5 LIMIT 20 10",
+      "ZREVRANK z m990",
+    ].entries()) {
+      await run(redis, "ZADD", "z", ...Array.from({ length: 100 }, (_, n) => [10 * n, `n${round}-${n}`]).flat());
+      touched = 0;
+      await run(redis, ...line.split(" "));
+      t.true(touched < 200, `${line}: ${touched} rows`);
+    }
+  },
+);
 
 for (const [mode, start] of Object.entries(MODES))
   longTestIf(mode !== "on a disk")(`no command touches more rows in a larger store, ${mode}`, async (t) => {

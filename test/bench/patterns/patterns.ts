@@ -15,6 +15,8 @@ const times = <T>(count: number, make: (n: number) => T): T[] => Array.from({ le
 const KEYS = 1_000;
 /** There are too many profiles for one of them to be read again soon. */
 const PROFILES = 10_000;
+/** As many bitmaps and HyperLogLogs as a week has days. */
+const BITMAPS = 7;
 const SCORES = 1_000_000;
 const [SHORT, PAGE, LARGE] = [80, 4_000, 100_000].map((bytes) => "v".repeat(bytes)) as [string, string, string];
 
@@ -53,6 +55,9 @@ export const PATTERNS: readonly Pattern[] = [
   { name: "SMEMBERS of 850", request: () => [["smembers", "tags:0"]] },
   { name: "SINTER of two such sets", request: () => [["sinter", "tags:0", "tags:1"]] },
   { name: "XREVRANGE, 100 of 5,000", request: () => [["xrevrange", "events", "+", "-", "count", 100]] },
+  { name: "BITCOUNT of 125 kB", request: () => [["bitcount", `seen:${below(BITMAPS)}`]] },
+  { name: "GETBIT of 125 kB", request: () => [["getbit", `seen:${below(BITMAPS)}`, below(1e6)]] },
+  { name: "PFCOUNT", request: () => [["pfcount", `visitors:${below(BITMAPS)}`]] },
   { name: "LRANGE of the first 100", request: () => [["lrange", "log", 0, 99]], write: rotation },
   { name: "LINDEX, at random", request: (size) => [["lindex", "log", below(size)]], write: rotation },
   { name: "the top ten, with scores", request: () => pageAt(0), write: newScore },
@@ -61,6 +66,14 @@ export const PATTERNS: readonly Pattern[] = [
   { name: "ten members at a random rank", request: (size) => pageAt(below(size)), write: newScore },
   { name: "SET", request: () => [["set", `short:${below(KEYS)}`, SHORT]] },
   { name: "SET and DBSIZE", request: () => [["set", `short:${below(KEYS)}`, SHORT], ["dbsize"]] },
+  { name: "SET and RANDOMKEY", request: () => [["set", `short:${below(KEYS)}`, SHORT], ["randomkey"]] },
+  {
+    name: "SPOP and SADD, among 100,000",
+    request: () => [
+      ["spop", "pool"],
+      ["sadd", "pool", `ticket${below(1e12)}`],
+    ],
+  },
   { name: "SET of 100 kB", request: () => [["set", `large:${below(100)}`, LARGE]] },
   { name: "HSET of ten fields", request: () => [["hset", `profile:${below(PROFILES)}`, ...fields()]] },
   { name: "EXPIRE of a 4 kB string", request: () => [["expire", `page:${below(KEYS)}`, 86_400]] },
@@ -74,6 +87,11 @@ export function* smallKeys(): Generator<Words> {
   for (let n = 0; n < 100; n++) yield* [["set", `large:${n}`, LARGE] as const, ["rpush", `feed:${n}`, ...times(100, () => SHORT)] as const];
   for (let n = 0; n < PROFILES; n++) yield ["hset", `profile:${n}`, ...fields()];
   for (const set of [0, 1]) yield ["sadd", `tags:${set}`, ...times(850, (n) => `tag${n + 425 * set}`)];
+  for (let n = 0; n < 100; n++) yield ["sadd", "pool", ...times(1_000, () => `ticket${below(1e12)}`)];
+  for (let n = 0; n < BITMAPS; n++) {
+    yield ["bitfield", `seen:${n}`, ...times(2_000, (at) => ["set", "u8", at === 0 ? 1e6 - 8 : below(1e6 - 8), 255]).flat()];
+    yield ["pfadd", `visitors:${n}`, ...times(20_000, () => `user${below(1e9)}`)];
+  }
   for (let n = 0; n < 5_000; n++) yield ["xadd", "events", "*", "user", `user${n}`, "action", "click"];
 }
 

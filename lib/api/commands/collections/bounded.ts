@@ -1,7 +1,15 @@
 /**
  * Two ways to read members without stalling the node: a read in steps that a ReplyBudget bounds, or a walk of any length.
  */
-import { ALL_BY_NAME, byTimeOfWriting, type Counted, type Held, type MemberSource, type Span } from "../../../core/collections/source.ts";
+import {
+  ALL_BY_NAME,
+  byTimeOfWriting,
+  type Candidates,
+  type Counted,
+  type Held,
+  type MemberSource,
+  type Span,
+} from "../../../core/collections/source.ts";
 import { CollectionView, sourceIn, takeInSteps } from "../../../core/collections/view.ts";
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, type ReplyBudget } from "../../../core/interface/reply-budget.ts";
@@ -70,6 +78,18 @@ class BoundedSource implements MemberSource {
 
   countUpTo(span: Span, max: number): Steps<Counted> | undefined {
     return this.#source.countUpTo?.(span, max);
+  }
+
+  /** The caller knows how many members it draws, so only their bytes are spent. */
+  *candidates(): Steps<Candidates> {
+    const budget = this.#budget;
+    const all = yield* this.#source.candidates();
+    function* at(rank: number): Steps<Held | undefined> {
+      const member = yield* all.at(rank);
+      if (member !== undefined) budget.spend(0, bytesOfMember(member));
+      return member;
+    }
+    return { count: all.count, at };
   }
 
   tally(name: string): number {

@@ -41,8 +41,8 @@ export const SORTED_SET_COMMANDS: readonly Command[] = [
   lookupCommand("zset", ["ZMSCORE", "key member [member ...]", [2, MANY], "Returns the scores of several members"], (set, name) =>
     scoreOf(set.get(name)),
   ),
-  rankCommand("ZRANK", "lowest", (rank) => rank),
-  rankCommand("ZREVRANK", "highest", (rank, count) => count - 1 - rank),
+  rankCommand("ZRANK", "lowest"),
+  rankCommand("ZREVRANK", "highest"),
   randomCommand("zset", "ZRANDMEMBER", "WITHSCORES", scoreOf),
   scanCommand("zset", "ZSCAN", "NOSCORES", ({ score }) => new Double(score).text),
 ];
@@ -76,13 +76,13 @@ export function parseScore(arg: Buffer, problem = "value is not a valid float"):
   return score;
 }
 
-function rankCommand(name: string, first: string, convert: (rank: number, count: number) => number): Command {
+function rankCommand(name: string, first: string): Command {
   const about = `Returns the index of a member, counted from the ${first} score`;
   return longReadCommand("zset", [name, "key member [WITHSCORE]", [2, 3], about], function* (set, [wanted, option]) {
     if (option !== undefined && optionName(option) !== "WITHSCORE") throw syntaxError(`${name} takes WITHSCORE`);
     const member = set.get(wanted!);
     if (member === undefined) return option === undefined ? null : NULL_ARRAY;
-    const rank = convert(yield* set.rankInSteps(member), set.count);
+    const rank = yield* set.rankInSteps(member, name === "ZREVRANK");
     return option === undefined ? rank : [rank, scoreOf(member)];
   });
 }

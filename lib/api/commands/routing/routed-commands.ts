@@ -23,7 +23,7 @@ type Args = readonly Buffer[];
 const SPLIT: ReadonlySet<string> = new Set(["MGET", "MSET", "DEL", "UNLINK", "EXISTS", "TOUCH"]);
 
 /** They name no key, but use what the primary keeps for all clients: cursors, scripts and the number of keys. */
-const AT_PRIMARY: ReadonlySet<string> = new Set(["SCAN", "SCRIPT", "DBSIZE"]);
+const AT_PRIMARY: ReadonlySet<string> = new Set(["SCAN", "SCRIPT", "DBSIZE", "RANDOMKEY"]);
 
 /** A node that stores every key need not look at a command's keys. */
 const ALL_LOCAL: CommandRouting = {
