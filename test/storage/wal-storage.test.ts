@@ -191,6 +191,22 @@ test("the value cache never returns a stale value", (t) => {
   );
 });
 
+test("the value cache keeps the last large values that were read, until a change", (t) => {
+  const recent = new ValueCache();
+  const large = new Uint8Array(3 * 1024 * 1024);
+  const kept = () => [..."abc"].filter((key) => recent.get(key) === large).join("");
+  for (const key of "abc") recent.keep(key, large);
+  t.is(kept(), "bc");
+  recent.forget("b");
+  recent.keep("a", large);
+  t.is(kept(), "ac");
+  for (const batch of [[{ key: "a", value: undefined }], RowPack.of([{ key: "a", value: large.subarray(1) }])]) {
+    recent.keep("a", large);
+    recent.change(batch);
+    t.is(recent.get("a"), undefined);
+  }
+});
+
 test.serial("the value cache is dropped after an idle period, and kept after a busy one", async (t) => {
   const recent = new ValueCache(300, 20);
   recent.keep("a", undefined);

@@ -94,7 +94,12 @@ function bitsOf({ start, end, unitBits }: Range, bytes: Uint8Array): readonly [f
   return [indexOf(start) * unitBits, Math.min(indexOf(end) + 1, units) * unitBits];
 }
 
-const ONES_IN_BYTE = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll("0", "").length);
+/** Adds the bits in pairs, then in fours, and then the four bytes. */
+function onesIn(word: number): number {
+  const pairs = word - ((word >>> 1) & 0x55555555);
+  const fours = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
+  return Math.imul((fours + (fours >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
+}
 
 function countBits(store: CommandContext, [key, ...bounds]: readonly Buffer[]): Reply {
   const bytes = readString(store, key!);
@@ -103,12 +108,12 @@ function countBits(store: CommandContext, [key, ...bounds]: readonly Buffer[]): 
   const range = parseRange(bounds);
   if (range.start < 0 && range.end < range.start) return 0;
   const [from, to] = bitsOf(range, bytes);
+  const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   let count = 0;
-  for (let at = from; at < to;) {
-    const isWholeByte = at % 8 === 0 && at + 8 <= to;
-    count += isWholeByte ? ONES_IN_BYTE[bytes[at >>> 3]!]! : bitAt(bytes, at);
-    at += isWholeByte ? 8 : 1;
-  }
+  let at = from;
+  for (; at < to && at % 8 !== 0; at++) count += bitAt(bytes, at);
+  for (; at + 32 <= to; at += 32) count += onesIn(words.getInt32(at >>> 3, true));
+  for (; at < to; at++) count += bitAt(bytes, at);
   return count;
 }
 

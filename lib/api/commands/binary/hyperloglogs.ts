@@ -1,4 +1,5 @@
 /** HyperLogLog commands. lib/core/policy/hyperloglog.ts has the format and the merge rule. */
+import { cachedParser } from "../../../core/data/parse-cache.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { cachedCountIn, hasHyperLogLogHeader, HyperLogLog, REGISTERS } from "../../../core/policy/hyperloglog.ts";
 import { ALL_KEYS, MANY, ONE_KEY, type Command, type CommandContext } from "../command.ts";
@@ -55,7 +56,7 @@ function count(store: CommandContext, keys: readonly Buffer[]): Reply {
   const only = keys.length === 1 ? readHyperLogLog(store, keys[0]!) : undefined;
   const cached = only && cachedCountIn(only);
   if (cached !== undefined) return integerReply(cached);
-  const estimated = estimate(unionOf(store, keys));
+  const estimated = (only && recentEstimate(only)) ?? estimate(unionOf(store, keys));
   return integerReply(estimated < COUNT_MAX ? BigInt(estimated) : COUNT_MAX);
 }
 
@@ -64,6 +65,9 @@ export function cardinalityOf(bytes: Uint8Array): number | undefined {
   const sketch = new HyperLogLog();
   return hasHyperLogLogHeader(bytes) && sketch.include(bytes) ? Math.min(estimate(sketch), Number(COUNT_MAX)) : undefined;
 }
+
+/** Redis stores the count in the value, which here would turn a read into a replicated write. */
+const recentEstimate = cachedParser(cardinalityOf);
 
 /** Throws CommandError. */
 function unionOf(store: CommandContext, keys: readonly Buffer[]): HyperLogLog {
