@@ -16,6 +16,8 @@ export interface Plan {
   readonly hubs?: number;
   /** Set for a star of shops, whose clients do one of these. */
   readonly shops?: { readonly carts?: PlannedCarts; readonly traffic?: PlannedTraffic; readonly reboots?: true };
+  /** All machines reboot together, and in the end an operator corrects their clocks. */
+  readonly hasPowerCuts?: true;
   /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
   /** Sorted by time. */

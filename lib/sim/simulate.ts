@@ -7,6 +7,7 @@
 import { Clients } from "./world/clients.ts";
 import { checkCollections, checkNoLeftovers, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
 import { checkExpiringCollections, hasExpiringCollections, scheduleExpiringClients } from "./checks/expiring-collections.ts";
+import { playPowerCuts } from "./checks/one-time.ts";
 import { playReboots } from "./checks/reboots.ts";
 import { playShops } from "./checks/shops.ts";
 import { playSlidingClients } from "./checks/sliding-ttls.ts";
@@ -103,7 +104,8 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
 
 /** Starts the clients of a plan in which hours pass, and returns their check. */
 function playLeaps(world: World, machines: ReadonlyMap<string, Machine>): (() => void) | undefined {
-  const { shops, faults } = world.plan;
+  const { shops, faults, hasPowerCuts } = world.plan;
+  if (hasPowerCuts === true) return playPowerCuts(world, [...machines.values()]);
   if (shops?.reboots === true) return playReboots(world, [...machines.values()]);
   if (shops !== undefined) return playShops(world, machines);
   const leap = faults.find((fault) => fault.kind === "leap");

@@ -19,8 +19,7 @@ import type {
 import type { RingReport } from "../../lib/core/wire/ring-report.ts";
 import { wholeContext, type RelativeContext } from "../../lib/core/data/relative-context.ts";
 import { STAMP_MS_MAX } from "../../lib/core/data/time.ts";
-import { TRUST } from "../../lib/core/time/time-votes.ts";
-import type { TimeReport } from "../../lib/core/time/time-report.ts";
+import { TRUST, type TimeReport } from "../../lib/core/time/time-report.ts";
 
 /** Avoids null prototypes, which strict equality distinguishes from plain objects. */
 const record = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> => fc.record<T>(model, { noNullPrototype: true });

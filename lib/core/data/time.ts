@@ -15,8 +15,6 @@ export interface Stamp {
   readonly tick: number;
 }
 
-export const TICK_MAX = 0xffff;
-
 /** A lock's fencing number has room for this many ticks. That keeps it below 2^53 until the year 2255. */
 export const FENCE_TICKS = 1_000;
 
@@ -32,11 +30,11 @@ export function compareStamps(a: Stamp, b: Stamp): number {
   return a.ms - b.ms || a.tick - b.tick;
 }
 
-/** The timestamp for a new write: now, or just after the last one if the clock has not advanced. */
-export function nextStamp(last: Stamp, nowMs: number, tickMax = TICK_MAX): Stamp {
+/** The timestamp for a new write: now, or just after the last one if the clock has not advanced. Each gives a greater fencing number. */
+export function nextStamp(last: Stamp, nowMs: number): Stamp {
   const ms = Math.min(Math.floor(nowMs), STAMP_MS_MAX);
   if (ms > last.ms) return { ms, tick: 0 };
-  return last.tick < tickMax ? { ms: last.ms, tick: last.tick + 1 } : { ms: last.ms + 1, tick: 0 };
+  return last.tick + 1 < FENCE_TICKS ? { ms: last.ms, tick: last.tick + 1 } : { ms: last.ms + 1, tick: 0 };
 }
 
 /** Advances the clock past a timestamp received from a peer, so that later writes do not appear older than that value. */

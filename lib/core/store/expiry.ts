@@ -79,6 +79,8 @@ export class IndexCursor {
     if (!this.#isActive && !this.#cursors.has(prefix)) return true;
     if (limit <= 0) return false;
     const from = this.#cursors.get(prefix) ?? prefix;
+    // After the time has gone back, the rows beyond the end must be visited again.
+    if (from > end) this.#cursors.set(prefix, end);
     if (from >= end) return true;
     const { rows, more } = this.#reader.range(from, end, limit);
     this.#hasMore ||= more;

@@ -1,14 +1,18 @@
 /** The time report that pings and pongs carry, and the copy that a node saves for its next start. */
 import { malformed, type ByteReader, type ByteWriter } from "../data/bytes.ts";
 import type { BootReading } from "../ports.ts";
-import { TRUST, type Trust } from "./time-votes.ts";
+
+/** Older releases send `shaken` after their clock was set. It counts as `sure`. */
+export const TRUST = { guessed: 0, shaken: 1, sure: 2 } as const;
+
+type Trust = (typeof TRUST)[keyof typeof TRUST];
 
 export interface TimeReport {
   /** The sender's cluster time. */
   readonly ms: number;
   /** The sender's system clock. */
   readonly clockMs: number;
-  /** The sender's guess at its start, advanced to now. */
+  /** What the sender would guess without peers. Only older releases read it. */
   readonly guessMs: number;
   /** The uncertainty of `ms`, relative to the node that the sender adopted it from. */
   readonly errorMs: number;

@@ -3,7 +3,7 @@
  *
  *   removed-too-soon   no sweep removes a value that a node with the right time wrote, before its real deadline
  *   expired-kept       a node whose time is a guess still frees the values that it has written
- *   time-wrong         a corrected clock corrects a guess, and in the end a confirmed time and its timestamps are right
+ *   time-wrong         a corrected clock corrects a guess of its own, and in the end a confirmed time and its timestamps are right
  */
 import { keyToBytes } from "../../core/data/layout.ts";
 import { isFarAhead } from "../../core/data/time.ts";
@@ -52,19 +52,19 @@ export function playReboots(world: World, machines: readonly Machine[]): () => v
       for (const machine of machines) writeLasting(machine);
       for (const machine of machines) writeBrief(world, machine);
     });
-  for (const machine of machines) expectCorrections(world, machine);
+  for (const machine of machines) expectCorrections(world, machine, machines.slice(0, plan.hubs));
   return () => {
     checkKept(() => machines);
     for (const machine of machines) checkConfirmedTime(world, machine);
   };
 }
 
-function holds({ store }: Machine, key: string): boolean {
-  return store!.read(keyToBytes(key)).length > 0 || store!.collections.has(key);
+export function holds({ stores }: Machine, key: string): boolean {
+  return stores.some((store) => store.read(keyToBytes(key)).length > 0 || store.collections.has(key));
 }
 
 /** The node's time minus the true time. */
-function errorOf({ events }: World, { running }: Machine): number {
+export function errorOf({ events }: World, { running }: Machine): number {
   return (running?.clock.now().wallMs ?? NaN) - EPOCH_MS - events.trueMs;
 }
 
@@ -78,13 +78,19 @@ function writeBrief(world: World, machine: Machine): void {
   const key = `${PREFIX}${name}/brief/${world.events.nowMs}`;
   const errorMs = errorOf(world, machine);
   world.events.after(SWEPT_ONCE_MS, () => write(machine, { key, value: Buffer.from("1"), ttlMs: BRIEF_TTL_MS }));
+  let isSameTime = true;
+  // The time may step, and return.
+  for (let afterMs = 500; afterMs <= FREED_WITHIN_MS; afterMs += 500)
+    world.events.after(
+      afterMs,
+      () => (isSameTime &&= machine.running === running && Math.abs(errorOf(world, machine) - errorMs) < ERROR_MS),
+    );
   world.events.after(FREED_WITHIN_MS, () => {
-    const isSameTime = machine.running === running && Math.abs(errorOf(world, machine) - errorMs) < ERROR_MS;
     if (isSameTime && holds(machine, key)) world.fail("expired-kept", `${name} still holds ${key}, which it has written itself`);
   });
 }
 
-function expectCorrections(world: World, machine: Machine): void {
+function expectCorrections(world: World, machine: Machine, hubs: readonly Machine[]): void {
   for (const fault of world.plan.faults) {
     if (fault.kind !== "clock" || fault.node !== machine.name) continue;
     world.events.at(fault.atMs - 1, () => {
@@ -92,7 +98,8 @@ function expectCorrections(world: World, machine: Machine): void {
       const wasWrong = clock.now().wallMs !== EPOCH_MS + world.events.trueMs;
       world.events.after(2, () => {
         if (!wasWrong || running?.clock.time.isGuessed !== true || machine.running !== running || isRight(world, machine)) return;
-        world.fail("time-wrong", `${machine.name} ignores that its clock was corrected`);
+        const followsHub = !hubs.includes(machine) && hubs.some(({ id }) => running.clock.time.voteOf(id!) !== undefined);
+        if (!followsHub) world.fail("time-wrong", `${machine.name} ignores that its clock was corrected`);
       });
     });
   }

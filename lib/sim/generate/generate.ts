@@ -11,6 +11,7 @@ import { generateSessions, isSessions } from "./sessions.ts";
 import { generateFaults } from "./faults.ts";
 import { generateLeaves, hasLeaves } from "./leaves.ts";
 import { hasLongAbsence, LOSSLESS_FAULTS, LOSSLESS_RING_FAULTS, withLongAbsence } from "./long-absence.ts";
+import { hasPowerCuts, powerCutsSizeOf, withPowerCuts } from "./power-cuts.ts";
 import { generateFailures } from "./primary.ts";
 import { hasReboots, rebootsSizeOf, withReboots } from "./reboots.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
@@ -42,6 +43,10 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
     return withShops({ ...generateYoungPlan(seed, { ...limits, faults: ["loss", "duplicate"], nodes: shopsSizeOf(seed) }), endsEarly });
   if (hasReboots(seed) && mayBeStar)
     return withReboots({ ...generateYoungPlan(seed, { ...limits, faults: [], nodes: rebootsSizeOf(seed) }), endsEarly });
+  if (hasPowerCuts(seed) && limits.faults === undefined) {
+    const nodes = limits.nodes ?? powerCutsSizeOf(seed, limits);
+    return withPowerCuts({ ...generateYoungPlan(seed, { ...limits, faults: [], nodes }), endsEarly });
+  }
   if (isStar(seed) && mayBeStar) {
     const faults = hasLongAbsence(seed) ? LOSSLESS_FAULTS : STAR_FAULTS;
     const star = asStar({ ...generateYoungPlan(seed, { ...limits, faults, nodes: starSizeOf(seed) }), endsEarly });

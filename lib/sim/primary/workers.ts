@@ -68,7 +68,8 @@ export class Workers {
   }
 
   start(): void {
-    for (let worker = 0; worker < WORKERS; worker++) this.#next();
+    // Plans with power cuts are long, and have clients of their own.
+    for (let worker = 0; worker < (this.#deps.world.plan.hasPowerCuts ? 1 : WORKERS); worker++) this.#next();
   }
 
   #next(): void {

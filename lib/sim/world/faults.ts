@@ -219,7 +219,7 @@ export class Faults {
   #setClock(machine: Machine, offsetMs: number): void {
     this.#world.coverage.count(Math.abs(offsetMs) >= 3_600_000 ? "clock-hour" : "clock-back");
     // A node that has restarted with a guessed time takes a newly set clock for a correction.
-    if (machine.running?.clock.followsSystemClock === true) this.#world.lifetimes.start(machine.name, offsetMs !== 0);
+    if (machine.running?.clock.time.isGuessed === true) this.#world.lifetimes.start(machine.name, offsetMs !== 0);
     machine.clock.set(offsetMs);
   }
 

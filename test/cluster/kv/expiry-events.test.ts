@@ -160,7 +160,7 @@ test("a string is not reported above the floor of a guessed time", async (t) => 
   const { b, heard, tick } = await startWithString();
   const { floor } = b.node.replica.store;
   const setFloor = floor.set.bind(floor);
-  floor.set = (_floorMs, nowMs) => setFloor(nowMs - 60_000, nowMs);
+  floor.set = (_floorMs, now) => setFloor(now.wallMs - 60_000, now);
   for (const ms of [1_000, 60_000]) await tick(ms);
   t.deepEqual(heard, []);
   for (const ms of [1_000, 1_000]) await tick(ms);

@@ -2,7 +2,7 @@
 import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { ClusterTime } from "../../../lib/core/time/cluster-time.ts";
-import { TRUST } from "../../../lib/core/time/time-votes.ts";
+import { TRUST } from "../../../lib/core/time/time-report.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../../lib/core/store/expiry.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
@@ -118,9 +118,19 @@ test("a node that starts with its clock ahead removes nothing early, even in the
   const replica = new Replica(store, { ...REPLICA_DEFAULTS, peers: ["b"], name: "a", address: "a" }, createRandom(1), ahead, time);
   const turnBegan = time.read(ahead);
   const ms = at(0).wallMs;
-  time.onReport("b", "b", { ms, clockMs: ms, guessMs: ms, errorMs: 0, ageMs: 600_000, trust: TRUST.sure }, 0, 0);
+  time.onReport({ id: "b" }, { ms, clockMs: ms, guessMs: ms, errorMs: 0, ageMs: 600_000, trust: TRUST.sure }, 0, 0);
   t.is(sweptIn(replica.step({ type: "tick" }, turnBegan)), 0);
   t.is(sweptIn(replica.step({ type: "tick" }, at(61_000))), 1);
+});
+
+test("after its time has gone back, a primary still removes the values of other writers at their deadline", async (t) => {
+  const [{ store }, { store: other }] = [await openTestStore("a"), await openTestStore("b")];
+  const sweep = (ms: number) => store.sweep(at(ms).wallMs, SLICE, at(ms).wallMs).length;
+  store.foreignRows.rewind();
+  t.deepEqual([sweep(7_200_000), sweep(0)], [0, 0]);
+  const { entry } = other.put("k", json("1", { expiresAtMs: at(60_000).wallMs }), at(0).wallMs);
+  store.merge(entry, other.context, at(0).wallMs);
+  t.deepEqual([sweep(59_000), sweep(61_000)], [0, 1]);
 });
 
 const removedBy = ({ events }: DrivenNode): number => sum(events.map((event) => (event.kind === "swept" ? event.siblings : 0)));

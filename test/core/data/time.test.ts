@@ -4,21 +4,23 @@ import test from "ava";
 import fc from "fast-check";
 import {
   compareStamps,
+  FENCE_TICKS,
   followStamp,
   isFarAhead,
   nextStamp,
   STAMP_AHEAD_MAX_MS,
   STAMP_MS_MAX,
   STAMP_ZERO,
-  TICK_MAX,
   type Stamp,
 } from "../../../lib/core/data/time.ts";
 import { holds } from "../../support/property.ts";
 import { compared } from "../../support/explained.ts";
 
+const TICK_MAX = FENCE_TICKS - 1;
+
 const ms = fc.oneof(fc.integer({ min: 0, max: 10 }), fc.integer({ min: 0, max: 2 ** 42 }));
 const stamp: fc.Arbitrary<Stamp> = fc.record(
-  { ms, tick: fc.oneof(fc.integer({ min: 0, max: 3 }), fc.constantFrom(TICK_MAX - 1, TICK_MAX)) },
+  { ms, tick: fc.oneof(fc.integer({ min: 0, max: 3 }), fc.constantFrom(TICK_MAX - 1, TICK_MAX, 0xffff)) },
   { noNullPrototype: true },
 );
 /** Wall clock readings: earlier, later, equal, and fractional. */

@@ -3,10 +3,11 @@
  * reboot. Only the test knows the true time.
  */
 import { ClusterTime } from "../../../lib/core/time/cluster-time.ts";
+import type { Reporter } from "../../../lib/core/time/peer-times.ts";
 import type { BootReading, Now } from "../../../lib/core/ports.ts";
 import { decodeSavedTime, encodeSavedTime } from "../../../lib/core/time/time-report.ts";
 
-const WORLD_MS = 1_800_000_000_000;
+export const WORLD_MS = 1_800_000_000_000;
 
 export class TestMachine {
   readonly name: string;
@@ -16,7 +17,6 @@ export class TestMachine {
   readonly ppm: number;
   time: ClusterTime | undefined;
   #saved: string | undefined;
-  #run = 0;
   #boot = 1;
   /** The true time that its monotonic clock has missed while asleep and while halted. */
   #sleptMs = 0;
@@ -27,10 +27,6 @@ export class TestMachine {
     this.name = name;
     this.offMs = offMs;
     this.ppm = ppm;
-  }
-
-  get instance(): string {
-    return `${this.name}${this.#run}`;
   }
 
   #counted(trueMs: number): number {
@@ -48,7 +44,6 @@ export class TestMachine {
   }
 
   start(world: { readonly trueMs: number }): void {
-    this.#run++;
     const saved = this.#saved === undefined ? undefined : decodeSavedTime(this.#saved);
     const boot = () => this.#reading(world.trueMs);
     this.time = new ClusterTime({ now: this.now(world.trueMs), boot, saved, stampMs: 0, isEmpty: saved === undefined });
@@ -77,6 +72,17 @@ export class TestMachine {
     return this.time!.read(this.now(trueMs)).wallMs - WORLD_MS - trueMs;
   }
 
+  /** `role`: what the peer is to this node. */
+  ping(to: TestMachine, sentMs: number, delayMs: () => number, role: Omit<Reporter, "id"> = {}): void {
+    const arrivedMs = sentMs + delayMs();
+    const [sent, arrived, back] = [this.now(sentMs), to.now(arrivedMs), this.now(arrivedMs + delayMs())];
+    to.time!.read(arrived);
+    const [answer, floorMs] = [to.time!.report(arrived.monotonicMs), to.time!.floorMs(arrived.monotonicMs)];
+    this.time!.read(back);
+    if (floorMs !== undefined) this.time!.onPeerFloor(floorMs, back.monotonicMs);
+    this.time!.onReport({ id: to.name, ...role }, answer, sent.monotonicMs, back.monotonicMs);
+  }
+
   persistTime(trueMs: number): void {
     const saved = this.time?.takeTimeToSave(this.now(trueMs).monotonicMs);
     if (saved !== undefined) this.#saved = encodeSavedTime(saved);
@@ -103,20 +109,10 @@ export function createWorld(machines: readonly TestMachine[], delayMs: () => num
           time!.onTick(machines.length, time!.read(machine.now(world.trueMs)).monotonicMs);
           machine.persistTime(world.trueMs);
           if (second % 10 !== 0) continue;
-          for (const peer of running) if (peer.name !== name) ping(machine, peer, world.trueMs, delayMs);
+          for (const peer of running) if (peer.name !== name) machine.ping(peer, world.trueMs, delayMs);
         }
       }
     },
   };
   return world;
-}
-
-function ping(from: TestMachine, to: TestMachine, sentMs: number, delayMs: () => number): void {
-  const arrivedMs = sentMs + delayMs();
-  const backMs = arrivedMs + delayMs();
-  const [sent, arrived, back] = [from.now(sentMs), to.now(arrivedMs), from.now(backMs)];
-  to.time!.read(arrived);
-  const answer = to.time!.report(arrived.monotonicMs);
-  from.time!.read(back);
-  from.time!.onReport(to.name, to.instance, answer, sent.monotonicMs, back.monotonicMs);
 }

@@ -1,0 +1,174 @@
+/**
+ * The clients and the operator of a cluster with power cuts (generate/power-cuts.ts), with a user's checks:
+ *
+ *   two-times     once the faults are over, all nodes have one time
+ *   time-wrong    after the operator has corrected all clocks, that time is right and confirmed
+ *   lock-ended    a lock lasts for its TTL in true time, but for the cases that the manual admits
+ *   fence-fell    on a single node and with voters, each owner of a lock gets a greater fencing number
+ *   held-unseen   a node that keeps expired values reports how far its removal lags
+ */
+import { FENCE_TICKS } from "../../core/data/time.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { KvOperation } from "../../core/interface/kv.ts";
+import { runConfirmed } from "../../core/routing/confirmed.ts";
+import { ENDING_MS, FIRST_CUT_MS, SHORT_LEAP_MS } from "../generate/power-cuts.ts";
+import { EPOCH_MS } from "../world/clock.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+import { errorOf, holds } from "./reboots.ts";
+import { PREFIX, write } from "./shops.ts";
+
+const ERROR_MS = 3_000;
+/** Clocks within a minute agree, and slewing closes that gap. */
+const NEAR_MS = 60_000 + ERROR_MS;
+const LOCK_MS = 60_000;
+const SESSION_MS = 3_600_000;
+/** The other nodes leave a value to its writer for an hour. */
+const HELD_AFTER_MS = 3_600_000 + 120_000;
+/** A node boots and hears of its peers within this time, not counting leaps. */
+const SETTLING_MS = 10_000;
+
+/** Returns the check for when the nodes have converged. */
+export function playPowerCuts(world: World, machines: readonly Machine[]): () => void {
+  const { events, plan } = world;
+  const endingMs = plan.endMs - ENDING_MS;
+  const checkHeld = playSession(world, machines);
+  if (plan.primary !== undefined || machines.length === 1) playLocks(world, machines);
+  events.at(endingMs + 5_000, () => {
+    checkOneTime(world, machines);
+    checkHeld();
+    if (plan.hubs !== undefined) checkHub(world, machines[0]!);
+    for (const machine of machines) correctClock(world, machine);
+  });
+  for (const afterMs of [15_000, 20_000, 25_000, 30_000]) events.at(endingMs + afterMs, () => events.leap(SHORT_LEAP_MS));
+  return () => {
+    checkOneTime(world, machines);
+    for (const machine of machines) {
+      const { isGuessed } = machine.running!.clock.time;
+      const errorMs = errorOf(world, machine);
+      if (isGuessed || Math.abs(errorMs) > NEAR_MS)
+        world.fail("time-wrong", `${machine.name} is off by ${errorMs} ms${isGuessed ? ", and guesses" : ""}`);
+    }
+  };
+}
+
+function correctClock(world: World, machine: Machine): void {
+  const isStopped = world.prng.fork(`correction of ${machine.name}`).chance(0.3);
+  if (isStopped) machine.crash();
+  machine.clock.set(0);
+  if (isStopped) machine.start();
+}
+
+function checkOneTime(world: World, machines: readonly Machine[]): void {
+  const [first, ...others] = machines as [Machine, ...Machine[]];
+  for (const other of others) {
+    const aheadMs = errorOf(world, other) - errorOf(world, first);
+    if (Math.abs(aheadMs) > ERROR_MS) world.fail("two-times", `the time of ${other.name} is ${aheadMs} ms ahead of that of ${first.name}`);
+  }
+}
+
+function checkHub(world: World, hub: Machine): void {
+  if (hub.clock.offsetMs === 0 && hub.running!.clock.time.isGuessed && errorOf(world, hub) < -NEAR_MS)
+    world.fail("time-wrong", `a spoke has set ${hub.name} back, although its clock is right`);
+}
+
+/** Writes a value that expires during a long power cut, and returns its check. */
+function playSession(world: World, machines: readonly Machine[]): () => void {
+  const key = `${PREFIX}session`;
+  let deadlineMs = Infinity;
+  world.events.at(FIRST_CUT_MS - 1_000, () => {
+    const writer = machines.find((machine) => machine.serves(key) && isDeciding(machine));
+    if (writer === undefined) return;
+    deadlineMs = writer.running!.clock.now().wallMs + SESSION_MS;
+    write(writer, { key, value: Buffer.from("1"), ttlMs: SESSION_MS });
+  });
+  return () => {
+    for (const machine of machines.filter((one) => holds(one, key))) {
+      const { clock, node } = machine.running!;
+      const lateMs = clock.now().wallMs - deadlineMs;
+      if (lateMs > HELD_AFTER_MS && clock.time.isGuessed && node.replica.time.removalLagMs(clock.now()) < lateMs)
+        world.fail("held-unseen", `${machine.name} keeps a value that expired ${lateMs} ms ago`);
+    }
+  };
+}
+
+function isDeciding({ isRunning, running }: Machine): boolean {
+  return isRunning && (running!.node.primary?.route ?? "here") === "here";
+}
+
+interface Grant {
+  readonly fence: number;
+  /** Without and with the leaps. */
+  readonly nowMs: number;
+  readonly trueMs: number;
+  /** The time of the node that has granted it, minus the true time. */
+  readonly errorMs: number;
+}
+
+/** One lock is never released, and clients keep asking for it. Another one has a new owner at each turn. */
+function playLocks(world: World, machines: readonly Machine[]): void {
+  const { events, plan } = world;
+  const value = Buffer.from("1");
+  let held: Grant | undefined;
+  let fence = 0;
+  const onGranted = (grant: Grant): void => {
+    world.log(() => `the lock is granted, at a time that is ${grant.errorMs} ms ahead`);
+    if (held !== undefined && grant.trueMs - held.trueMs < LOCK_MS - ERROR_MS && !mayEndEarly(world, machines, held, grant))
+      world.fail("lock-ended", `a lock of ${LOCK_MS} ms has a new owner after ${grant.trueMs - held.trueMs} ms`);
+    held = grant;
+  };
+  const onFenced = (grant: Grant): void => {
+    const mustRise = machines.length === 1 || plan.primary?.voters !== undefined;
+    if (mustRise && grant.fence <= fence) world.fail("fence-fell", `the fencing number ${grant.fence} follows ${fence}`);
+    fence = grant.fence;
+  };
+  const turn = async (): Promise<void> => {
+    const machine = machines.find(isDeciding);
+    // Other clients' writes use up the ticks of a timestamp that is ahead.
+    for (let tick = 0; tick < FENCE_TICKS / 10; tick++) machine?.store!.stamps.next(machine.running!.clock.now().wallMs);
+    const lock = { key: `${PREFIX}lock`, value, ttlMs: LOCK_MS, condition: { kind: "absent" } } as const;
+    if (machine !== undefined) await acquire(world, machine, lock, onGranted);
+    if (machine !== undefined) await acquire(world, machine, { key: `${PREFIX}fence`, value }, onFenced);
+  };
+  for (let atMs = 1_000; atMs < plan.endMs; atMs += 1_000)
+    events.at(atMs + 500, () => {
+      world.hasPromisesToRun = true;
+      void turn();
+    });
+  events.at(plan.endMs - 1, () => {
+    if (held === undefined || fence === 0) world.fail("needless-refusal", "no client has ever got a lock");
+  });
+}
+
+async function acquire(world: World, machine: Machine, operation: KvOperation, onGranted: (grant: Grant) => void): Promise<void> {
+  if (!isDeciding(machine)) return;
+  const { kv, node } = machine.running!;
+  const asked = { nowMs: world.events.nowMs, trueMs: world.events.trueMs };
+  const run = async (): Promise<Grant | undefined> => {
+    await kv.write([operation]);
+    const { writtenMs, writtenTick = 0 } = kv.get(operation.key) ?? {};
+    if (writtenMs === undefined) return undefined;
+    return { ...asked, errorMs: errorOf(world, machine), fence: writtenMs * FENCE_TICKS + Math.min(writtenTick, FENCE_TICKS - 1) };
+  };
+  try {
+    const grant = await (node.primary === undefined ? run() : runConfirmed(node.primary, true, run));
+    if (grant !== undefined) onGranted(grant);
+  } catch (error) {
+    if (!(error instanceof ConcordError)) throw error;
+  }
+}
+
+/** The time steps while nodes meet after a reboot, when a clock is set under a guess, and when all clocks agree on another time. */
+function mayEndEarly({ plan }: World, machines: readonly Machine[], first: Grant, second: Grant): boolean {
+  const changesMs = plan.faults.flatMap((fault) => {
+    if (fault.kind === "restart-clock" || fault.kind === "clock") return fault.atMs;
+    return fault.kind === "cut" ? fault.untilMs : [];
+  });
+  const isUnsettled = [...changesMs, plan.endMs - ENDING_MS + 5_000].some(
+    (atMs) => first.nowMs - SETTLING_MS <= atMs && atMs <= second.nowMs,
+  );
+  // A clock that shows 1970 has no vote.
+  const offsetsMs = machines.map(({ clock }) => clock.offsetMs).filter((offsetMs) => offsetMs !== -EPOCH_MS);
+  const followsClocks = ({ errorMs }: Grant) => offsetsMs.every((offsetMs) => Math.abs(offsetMs - errorMs) <= NEAR_MS);
+  return isUnsettled || (followsClocks(second) && !followsClocks(first));
+}
