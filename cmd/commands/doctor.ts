@@ -11,6 +11,7 @@ import { TLS_REASONS } from "../../lib/net/auth/tls-reason.ts";
 import type { Finding } from "../../lib/web/run/finding.ts";
 import { findingsIn, PROBE_PREFIX } from "../../lib/web/run/findings.ts";
 import { primariesIn, twoPrimaries } from "../../lib/web/run/primary.ts";
+import { certificateClocks } from "../../lib/web/run/time-findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { suggestVoters } from "../../lib/web/run/voters.ts";
 import { nameOf, withComparableHashes, type Cluster, type ClusterNode, type EtcdGroup } from "../../lib/web/status.ts";
@@ -92,7 +93,7 @@ export const doctor = createCommand({
     });
     const cluster = { ...reported, nodes };
     const examination = { cluster, access };
-    const findings = findingsOf(examination);
+    const findings = [...certificateClocks(cluster, Date.now()), ...findingsOf(examination)];
     const looks = [...findings, ...suggestVoters(cluster)];
     if (json) stdout.write(`${JSON.stringify({ verdict: verdictOf(cluster), nodes: rowsOf(examination), looks }, undefined, 2)}\n`);
     else stdout.write(render(examination, findings, stdout));

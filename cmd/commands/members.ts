@@ -5,6 +5,7 @@
 import type { Client } from "../../lib/client/sdk/client.ts";
 import type { MemberRow } from "../../lib/server/members.ts";
 import { isRefused, siteFindings } from "../../lib/web/run/site-findings.ts";
+import { clockFindings } from "../../lib/web/run/time-findings.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
@@ -125,7 +126,8 @@ function renderMembers({ cluster, members: rows }: MembersResponse, nowMs: numbe
 
 function problemsOf(row: MemberRow): string[] {
   const { name, why = "" } = row;
-  return isRefused(why) ? [`${name}: ${why}.`] : siteFindings(name, row).map(({ what, text }) => `${what}. ${text}`);
+  const findings = [...siteFindings(name, row), ...clockFindings(name, row.clockAheadMs)];
+  return isRefused(why) ? [`${name}: ${why}.`] : findings.map(({ what, text }) => `${what}. ${text}`);
 }
 
 function cellsOf({ id, name, addresses, state, asked, sinceMs, inSync, lagMs, via }: MemberRow, nowMs: number): string[] {

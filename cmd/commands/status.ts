@@ -1,4 +1,5 @@
 /** `concord status`: a one-screen summary of a node and its peers. */
+import { guessText } from "../../lib/web/run/time-findings.ts";
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
 import { rangesText } from "../../lib/web/format.ts";
@@ -284,11 +285,13 @@ function escaped(text: string): string {
 /** A clock synchronised over the network is never off by this much. */
 const SKEW_WARNING_MS = 2_000;
 
-/** Warns about clock skew. Expiry uses the shared cluster time and is not affected, but log timestamps are. */
-function clockLines({ clock }: Pick<NodeReport, "clock">): string[] {
+/** Warns of a guessed time, and of the clocks that differ from the time. Either side may be the wrong one. */
+function clockLines(node: NodeReport): string[] {
+  const [{ clock }, guess] = [node, guessText(node)];
   if (clock === undefined) return [];
   const clocks = [["this machine's clock", clock.aheadMs] as const, ...Object.entries(clock.peersAheadMs).map(clockNamed)];
-  return clocks.filter(([, aheadMs]) => Math.abs(aheadMs) >= SKEW_WARNING_MS).map(clockLine);
+  const lines = clocks.filter(([, aheadMs]) => Math.abs(aheadMs) >= SKEW_WARNING_MS).map(clockLine);
+  return guess === undefined ? lines : [`The cluster time is a guess. ${guess}`, ...lines];
 }
 
 function clockNamed([address, aheadMs]: [string, number]): readonly [string, number] {
@@ -297,7 +300,7 @@ function clockNamed([address, aheadMs]: [string, number]): readonly [string, num
 
 function clockLine([whose, aheadMs]: readonly [string, number]): string {
   const off = `${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
-  return `${whose} is ${off} the cluster time: synchronise it, for example with chrony`;
+  return `${whose} is ${off} the cluster time: synchronise all clocks, for example with chrony`;
 }
 
 /** Rounds to about two significant digits. --json has the exact value. */

@@ -137,5 +137,12 @@ groups:
         for: 10m
         labels: { severity: look }
         annotations:
-          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off"
-          description: "Expiry uses the shared cluster time, so no data is lost. Log timestamps use the wrong clock."
+          summary: "The clock of {{ $labels.instance }} differs from the cluster time by {{ $value | humanizeDuration }}"
+          description: "Either may be wrong: concord doctor compares all clocks. Enable NTP before the next reboot."
+      - alert: ConcordTimeGuessed
+        expr: concord_time_guessed == 1
+        for: 30m
+        labels: { severity: look }
+        annotations:
+          summary: "{{ $labels.instance }} has guessed the cluster time since a reboot"
+          description: "Expired values stay on its disk. concord doctor says which clock to correct, or which member to start or forget."

@@ -66,26 +66,30 @@ export function openNodeTime({ machine, folder, stampMs, isEmpty, log, frozenMs 
     about({ membership, time: timeExchange }) {
       const peers = membership.members().map((member) => [member.address, timeExchange.clockAheadMs(member)] as const);
       const offsets = peers.flatMap(([address, aheadMs]) => (aheadMs === undefined ? [] : [[address, Math.round(aheadMs)] as const]));
-      return { nowMs: clock.now().wallMs, aheadMs: Math.round(time.clockAheadMs), peersAheadMs: Object.fromEntries(offsets) };
+      const now = clock.now();
+      const guess = { isGuessed: time.isGuessed, removalLagMs: timeExchange.removalLagMs(now) };
+      return { nowMs: now.wallMs, aheadMs: Math.round(time.clockAheadMs), peersAheadMs: Object.fromEntries(offsets), ...guess };
     },
   };
 }
 
-/** Logs once when the clock becomes wrong, and once when it is correct again. */
-export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAheadMs" | "isClockInMajority" | "takeStep">) => void {
+/** Logs once when the clock begins to differ from the cluster time, and once when they agree again. */
+export function createClockLines(
+  log: Log,
+): (time: Pick<ClusterTime, "clockAheadMs" | "isClockInMajority" | "isGuessed" | "takeStep">) => void {
   let reportedMs = 0;
   return (time) => {
     const steppedMs = time.takeStep();
     const aheadMs = time.clockAheadMs;
-    if (Math.abs(steppedMs) > CLOCK_OFF_MS) log.write("warn", stepText(steppedMs));
+    if (Math.abs(steppedMs) > CLOCK_OFF_MS) log.write("warn", stepText(steppedMs, time.isGuessed));
     const isOff = Math.abs(aheadMs) > CLOCK_OFF_MS;
     if (isOff && Math.abs(aheadMs - reportedMs) > Math.max(CLOCK_OFF_MS, REPORT_AGAIN_SHARE * Math.abs(reportedMs))) {
       reportedMs = aheadMs;
       if (time.isClockInMajority) {
-        log.write("info", `the cluster time is ${offText(-aheadMs)} the machines' clocks; it is being adjusted by 1% until they agree`);
+        log.write("info", `the cluster time is ${offText(-aheadMs)} the machines' clocks; concord doctor says how it follows them`);
       } else {
-        const advice = "after a reboot, TTLs follow that clock until a peer answers. Synchronise it, for example with chrony";
-        log.write("warn", `this machine's clock is ${offText(aheadMs)} the cluster time: ${advice}`);
+        const whose = time.isGuessed ? "the cluster time, which is a guess" : "the cluster time";
+        log.write("warn", `this machine's clock is ${offText(aheadMs)} ${whose}: synchronise all clocks, for example with chrony`);
       }
     } else if (!isOff && reportedMs !== 0) {
       reportedMs = 0;
@@ -95,10 +99,11 @@ export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAhead
 }
 
 /** Deadlines are not shifted with the time, because a relative and an absolute one are stored alike. */
-function stepText(steppedMs: number): string {
+function stepText(steppedMs: number, isGuessed: boolean): string {
   const [step, effect] = steppedMs > 0 ? ["forward", "early, which may be now"] : ["back", "late"];
   const span = spanText(steppedMs);
-  return `this node's cluster time has been corrected, ${span} ${step}: TTLs that it has set under the wrong time end ${span} ${effect}`;
+  const how = isGuessed ? "guessed again" : "corrected";
+  return `this node's cluster time has been ${how}, ${span} ${step}: TTLs that it has set before end ${span} ${effect}`;
 }
 
 /** Formats an offset, such as "59 min behind". */
@@ -106,7 +111,7 @@ function offText(aheadMs: number): string {
   return `${spanText(aheadMs)} ${aheadMs > 0 ? "ahead of" : "behind"}`;
 }
 
-function spanText(ms: number): string {
+export function spanText(ms: number): string {
   const seconds = Math.abs(ms) / 1_000;
   if (seconds < 120) return `${seconds.toFixed(1)} s`;
   if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;

@@ -1,5 +1,5 @@
 /** The parts of a node's status response that the page uses. See "Status" in examples/manual/monitoring.md. */
-import type { PeerFacts } from "../core/interface/status.ts";
+import type { ClockView, PeerFacts } from "../core/interface/status.ts";
 import type { Stranger, VoterStatus } from "../core/interface/voters.ts";
 
 export interface SlotsReport {
@@ -31,7 +31,7 @@ export interface NodeReport {
   readonly uptimeMs: number;
   readonly stopped?: string;
   readonly attention: readonly string[];
-  readonly clock?: { readonly aheadMs: number };
+  readonly clock?: Omit<ClockView, "peersAheadMs">;
   readonly repairing?: Repairing;
   readonly stalledRepairs?: readonly { readonly peer: string }[];
   readonly requests: { readonly reads: number; readonly writes: number; readonly refused: number };

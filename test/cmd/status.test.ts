@@ -172,8 +172,8 @@ test("status: clock skew is reported with its size", (t) => {
   t.deepEqual(
     lines.filter((line) => line.includes("chrony")),
     [
-      "this machine's clock is 60 min ahead of the cluster time: synchronise it, for example with chrony",
-      "the clock of http://localhost:8002 is 30 s behind the cluster time: synchronise it, for example with chrony",
+      "this machine's clock is 60 min ahead of the cluster time: synchronise all clocks, for example with chrony",
+      "the clock of http://localhost:8002 is 30 s behind the cluster time: synchronise all clocks, for example with chrony",
     ],
   );
 });

@@ -1,17 +1,15 @@
 /** A node restarts with a wrong clock, and TTLs stay correct on the other nodes. The machine's clock is not changed. */
-import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import type { Command } from "../../cmd/cli/command.ts";
 import { doctor } from "../../cmd/commands/doctor.ts";
 import { members } from "../../cmd/commands/members.ts";
-import type { SavedTime } from "../../lib/core/time/time-report.ts";
-import { TIME_FILE } from "../../lib/server/node-time.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { send } from "../support/http.ts";
 import { MAIN } from "../support/launch.ts";
 import { createLeapingClocks } from "../support/leap.ts";
 import { createProcessCluster, pairs, sameData } from "../support/process-clusters.ts";
+import { savedTimeOf, simulateReboot } from "../support/reboots.ts";
 import { startStar } from "../support/star.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -90,26 +88,18 @@ for (const hubReboots of [false, true])
       link.open({});
       const report = async (command: Command) => (await runCommand(command, [`--node=${hub.url}`])).stdout;
       for (const command of [doctor, members])
-        await waitFor("the hub to name the clock", async () => /The clock of shop1 is 328\d d off/.test(await report(command)), { nodes });
+        await waitFor("the hub to name the clock", async () => /The clock of shop1 is 328\d d ahead/.test(await report(command)), {
+          nodes,
+        });
       t.true(...satisfying(await secondsLeft(hub, "code0"), (seconds = 0) => seconds > YEAR_S - HOUR_S));
       await clock.set(0);
       await sameData(nodes, 300);
-      await waitFor("the log", () => shop.lines.some((line) => /corrected, 328\d days back: TTLs/.test(line)), { nodes });
+      await waitFor("the log", () => shop.lines.some((line) => /(corrected|guessed again), 328\d days back: TTLs/.test(line)), { nodes });
     },
   );
 
 async function setClock(t: ExecutionContext): Promise<SetClock> {
   return createSetClock(join(await temporaryFolder(t), "clock"), "UTC");
-}
-
-async function savedTimeOf({ options }: NodeProcess): Promise<SavedTime> {
-  return JSON.parse(await readFile(join(options.folder!, TIME_FILE), "utf8")) as SavedTime;
-}
-
-/** Simulates a reboot of the machine. */
-async function simulateReboot(node: NodeProcess): Promise<void> {
-  const saved = await savedTimeOf(node);
-  await writeFile(join(node.options.folder!, TIME_FILE), JSON.stringify({ ...saved, boot: { ...saved.boot, id: "another" } }));
 }
 
 interface Written {

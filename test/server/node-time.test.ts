@@ -2,7 +2,6 @@
 import { readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
-import type { ClusterTime } from "../../lib/core/time/cluster-time.ts";
 import type { Clock, Log } from "../../lib/core/ports.ts";
 import { readBoot } from "../../lib/runtime/boot.ts";
 import { createSystemClock } from "../../lib/runtime/clock.ts";
@@ -30,11 +29,8 @@ function offBy(ms: number): Clock {
 test("a wrong clock is logged once, again when it is much further off, and when it is correct", (t) => {
   const { log, take } = createLines();
   const tell = createClockLines(log);
-  const linesAt = (clockAheadMs: number, isClockInMajority = false, steppedMs = 0) => {
-    tell({ clockAheadMs, isClockInMajority, takeStep: () => steppedMs } satisfies Pick<
-      ClusterTime,
-      "clockAheadMs" | "isClockInMajority" | "takeStep"
-    >);
+  const linesAt = (clockAheadMs: number, isClockInMajority = false, steppedMs = 0, isGuessed = false) => {
+    tell({ clockAheadMs, isClockInMajority, isGuessed, takeStep: () => steppedMs });
     return take().join("\n");
   };
   t.is(linesAt(900), "");
@@ -47,6 +43,7 @@ test("a wrong clock is logged once, again when it is much further off, and when 
   t.regex(linesAt(HOUR_MS, true), /^info: the cluster time is 60 min behind the machines' clocks/);
   t.regex(linesAt(3, false, -HOUR_MS), /^warn: .* corrected, 60 min back: TTLs .* end 60 min late$/m);
   t.regex(linesAt(3, false, 72 * HOUR_MS), /^warn: .* corrected, 3 days forward: TTLs .* end 3 days early/m);
+  t.regex(linesAt(HOUR_MS, false, -HOUR_MS, true), /guessed again, 60 min back.*\n.*the cluster time, which is a guess/);
 });
 
 test("a restarted process continues with the saved cluster time, regardless of the machine's clock", async (t) => {

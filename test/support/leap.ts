@@ -15,10 +15,12 @@ import os from "node:os";
 const [dateNow, performanceNow, hrtime, uptime] = [Date.now, performance.now.bind(performance), process.hrtime.bigint, os.uptime];
 const read = () => JSON.parse(readFileSync(${JSON.stringify(planFile)}, "utf8"));
 let plan = read();
-let readMs = dateNow();
+// All processes share the monotonic clock, also if a test has set their wall clocks.
+const realMs = () => Number(hrtime() / 1_000_000n);
+let readMs = realMs();
 const leaptMs = () => {
-  if (dateNow() - readMs > 100) [plan, readMs] = [read(), dateNow()];
-  return dateNow() < plan.atMs ? plan.beforeMs : plan.afterMs;
+  if (realMs() - readMs > 100) [plan, readMs] = [read(), realMs()];
+  return realMs() < plan.atMs ? plan.beforeMs : plan.afterMs;
 };
 Date.now = () => dateNow() + leaptMs();
 performance.now = () => performanceNow() + leaptMs();
@@ -38,7 +40,8 @@ export async function createLeapingClocks(t: Teardown): Promise<LeapingClocks> {
   const [scriptFile, planFile] = [join(folder, "leap.mjs"), join(folder, "plan.json")];
   let leaptMs = 0;
   const plan = async (byMs: number): Promise<void> => {
-    await writeFile(`${planFile}.new`, JSON.stringify({ atMs: Date.now() + NOTICE_MS, beforeMs: leaptMs, afterMs: (leaptMs += byMs) }));
+    const atMs = Number(process.hrtime.bigint() / 1_000_000n) + NOTICE_MS;
+    await writeFile(`${planFile}.new`, JSON.stringify({ atMs, beforeMs: leaptMs, afterMs: (leaptMs += byMs) }));
     await rename(`${planFile}.new`, planFile);
   };
   await writeFile(scriptFile, script(planFile));

@@ -165,7 +165,9 @@ function checkCertificate({ socket }: IncomingMessage): Denial | undefined {
   if (isGood && Date.now() <= expiries.get(tls)!) return undefined;
   const isPresented = Object.keys(tls.getPeerCertificate()).length > 0;
   const code = tls.authorized ? "CERT_HAS_EXPIRED" : String(tls.authorizationError);
-  const why = isPresented ? `the one presented was rejected: ${code}` : NO_CERTIFICATE;
+  // `concord doctor` compares this with its own clock.
+  const clock = /EXPIRED|NOT_YET/.test(code) ? `; the clock here shows ${new Date().toISOString().slice(0, 16)}Z` : "";
+  const why = isPresented ? `the one presented was rejected: ${code}${clock}` : NO_CERTIFICATE;
   return { status: 403, problem: `peers must present a certificate from the cluster's CA, but ${why}` };
 }
 

@@ -34,6 +34,8 @@ export interface PeerFacts {
   readonly isFull?: true;
   /** How far its machine's clock is ahead of this node's cluster time, if it is clearly off. */
   readonly clockAheadMs?: number;
+  /** How far its cluster time is ahead of this node's, if they clearly differ. */
+  readonly timeAheadMs?: number;
   /** A proxy has refused its request of this size to this node. */
   readonly refusedBytes?: number;
 }
@@ -65,6 +67,10 @@ export interface ClockView {
   readonly aheadMs: number;
   /** The offset of each peer that reports one, by address. */
   readonly peersAheadMs: Readonly<Record<string, number>>;
+  /** Neither a peer nor most clocks have confirmed the time since a reboot. This and the next are missing before 0.12.0. */
+  readonly isGuessed?: boolean;
+  /** For how long expired values may have stayed on the disk because of that; 0 if none has. */
+  readonly removalLagMs?: number;
 }
 
 /** What a repair would change on one side. Each sibling counts separately. */

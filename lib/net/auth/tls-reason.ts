@@ -36,7 +36,7 @@ export function tlsCureFor(code: string, trustCa: string): string | undefined {
     [UNTRUSTED]: trustCa,
     [NO_TLS]: "use http://, or start the node with --tls-cert",
     [NO_TLS_13]: "use http:// if the node runs without --tls-cert",
-    [EXPIRED]: "renew it with concord certs",
+    [EXPIRED]: "renew it with concord certs, unless this machine's clock is wrong",
     [NOT_YET_VALID]: "check the clocks of this machine and of the one that ran concord certs",
     [OTHER_NAME]: "use a name that it was made for, or add this one with concord certs --hosts=NAME+OTHER",
   };

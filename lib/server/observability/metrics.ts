@@ -208,6 +208,18 @@ function peerMetrics({ node, clock }: MetricsDeps): Family[] {
       help: "Offset of this machine's clock from the cluster time; positive if the clock is ahead.",
       read: () => samplesOf(node.replica.time.ownClockAheadMs),
     },
+    {
+      kind: "gauge",
+      name: "concord_time_guessed",
+      help: "1 if neither a peer nor most clocks have confirmed the cluster time since a reboot, otherwise 0.",
+      read: () => [{ value: Number(node.replica.time.isGuessed) }],
+    },
+    {
+      kind: "gauge",
+      name: "concord_removal_lag_seconds",
+      help: "For how long expired values may have stayed on the disk, because the cluster time is a guess.",
+      read: () => samplesOf(node.replica.time.removalLagMs(clock.now())),
+    },
     perPeer("concord_peer_clock_offset_seconds", "Offset of the peer's clock from the cluster time; positive if it is ahead.", (member) =>
       secondsOf(node.replica.time.clockAheadMs(member)),
     ),

@@ -11,11 +11,12 @@ export type FactsOf = (member: ClusterMember) => PeerFacts;
 export function createPeerFacts({ members, time }: Replica, refusalOf: (id: string) => Refusal | undefined): FactsOf {
   const factsIfUp: FactsOf = (member) => {
     const { unfit, refusedBytes } = member;
-    const clockAheadMs = time.clockAheadMs(member) ?? 0;
+    const [clockAheadMs = 0, timeAheadMs] = [time.clockAheadMs(member), time.timeAheadMs(member)];
     return {
       sinceMs: Math.round(member.sinceMs),
       ...(unfit === "full" && { isFull: true }),
       ...(Math.abs(clockAheadMs) > CLOCK_ERROR_MS && { clockAheadMs: Math.round(clockAheadMs) }),
+      ...(timeAheadMs !== undefined && { timeAheadMs: Math.round(timeAheadMs) }),
       ...(refusedBytes !== undefined && { refusedBytes }),
     };
   };

@@ -5,7 +5,8 @@ import type { Finding } from "./finding.ts";
 import { layoutFindings } from "./layout-findings.ts";
 import { primariesIn, primaryFindings, twoPrimaries } from "./primary.ts";
 import { ringFindings } from "./ring-findings.ts";
-import { absenceOf, behindLostHub, clockFindings, lostHubFindings, siteFindings } from "./site-findings.ts";
+import { absenceOf, behindLostHub, lostHubFindings, siteFindings } from "./site-findings.ts";
+import { timeFindings } from "./time-findings.ts";
 import { isUp, findOutliers, mayBeCutOff } from "./verdict.ts";
 
 /** The keys that `concord doctor` asks for. A refusal of those has hurt no client. */
@@ -30,6 +31,7 @@ export function findingsIn(cluster: Cluster): Finding[] {
     ...etcdVersions(cluster),
     ...ringFindings(cluster.nodes[0]?.status?.partitions),
     ...layoutFindings(cluster),
+    ...timeFindings(cluster),
     ...differences(cluster),
     ...severalValues(cluster),
   ];
@@ -80,9 +82,7 @@ function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
     findings.unshift({ what: `${name} is not accepting writes`, isBad: true, text: sentence(status.stopped) });
   findings.push(...slotFindings(name, status));
   const limits = limitFindings(name, status, nowMs);
-  // While its time is a guess, a node finds its own clock right.
-  const clock = clockFindings(name, node.clockAheadMs ?? status.clock?.aheadMs);
-  return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...limits, ...clock];
+  return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...limits];
 }
 
 /** A refused connection means that the machine is reachable, so the network is not the cause. A missing flag names its own remedy. */

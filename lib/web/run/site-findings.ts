@@ -1,12 +1,10 @@
 /** The problems that a node sees in a peer without that peer's status, as a hub does in its spokes. */
 import type { PeerFacts } from "../../core/interface/status.ts";
-import { clockTime, duration, listed, sentence, size } from "../format.ts";
+import { clockTime, listed, sentence, size } from "../format.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
 import type { Finding } from "./finding.ts";
 
-const CLOCK_MS_MAX = 2_000;
-
-export function siteFindings(name: string, { isFull, clockAheadMs, refusedBytes }: Partial<PeerFacts>): Finding[] {
+export function siteFindings(name: string, { isFull, refusedBytes }: Partial<PeerFacts>): Finding[] {
   const findings: Finding[] = [];
   if (isFull === true) {
     const text = "It refuses new values, also from other nodes. Free space on that machine, or delete keys.";
@@ -18,13 +16,7 @@ export function siteFindings(name: string, { isFull, clockAheadMs, refusedBytes 
       "Raise its limit on request bodies to 16 MiB, in nginx with client_max_body_size.";
     findings.push({ what: `A proxy refuses large requests from ${name}`, isBad: true, text });
   }
-  return [...findings, ...clockFindings(name, clockAheadMs)];
-}
-
-export function clockFindings(name: string, aheadMs = 0): Finding[] {
-  if (Math.abs(aheadMs) < CLOCK_MS_MAX) return [];
-  const text = "After a reboot, its TTLs follow that clock until a peer confirms the time. Enable NTP there, and check its clock battery.";
-  return [{ what: `The clock of ${name} is ${duration(Math.abs(aheadMs))} off`, isBad: false, text }];
+  return findings;
 }
 
 /** A hub cannot tell a cut link from a machine that is off. */

@@ -140,5 +140,6 @@ export const peerFacts = {
   clockAheadMs: v.optional(
     v.pipe(v.number(), v.description("How far its machine's clock is ahead of the cluster time, if it is over 30 s off.")),
   ),
+  timeAheadMs: v.optional(v.pipe(v.number(), v.description("How far its cluster time is ahead of the responding node's, if they differ."))),
   refusedBytes: v.optional(v.pipe(v.number(), v.description("A proxy has refused its request of this size to the responding node."))),
 };
