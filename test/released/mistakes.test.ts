@@ -5,9 +5,10 @@ import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { why } from "../../cmd/commands/why.ts";
 import { runCommand } from "../cmd/terminal.ts";
+import { compared } from "../support/explained.ts";
 import { startProcessCluster } from "../support/process-clusters.ts";
 import { temporaryFolder } from "../support/teardown.ts";
-import { EIGHTH, releasedProgram } from "./releases.ts";
+import { EIGHTH, NEWEST, releasedProgram } from "./releases.ts";
 
 test("a filtered deletion, why and a restore work on a released node, and the restore says that it cannot name the keys", async (t) => {
   const { nodes } = await startProcessCluster(t, { count: 1, program: await releasedProgram(t, EIGHTH) });
@@ -18,4 +19,15 @@ test("a filtered deletion, why and a restore work on a released node, and the re
   t.is(await client.store.deleteMany({ prefix: "a", match: "*1" }), 1);
   t.regex((await runCommand(why, ["a1", at])).stdout, /removed at a node that is not known here/);
   t.regex((await runCommand(restore, [file, at, "--list"])).stdout, /^1 key restored, 1 unchanged\n.*too old to name the keys/);
+});
+
+test("restore --overwrite rolls a deadline back on the newest release", async (t) => {
+  const { nodes } = await startProcessCluster(t, { count: 1, program: await releasedProgram(t, NEWEST) });
+  const { store } = nodes[0]!.client;
+  const [file, at] = [join(await temporaryFolder(t), "file"), `--node=${nodes[0]!.url}`];
+  await store.put("k", "1", { ttlMs: 864_000_000 });
+  await runCommand(backup, [file, at]);
+  await store.touch("k", 600_000);
+  t.is((await runCommand(restore, [file, at, "--overwrite"])).stdout, "1 key restored, 0 unchanged\n");
+  t.true(...compared((await store.read("k"))!.expiresInMs!, ">", 860_000_000));
 });

@@ -1,6 +1,7 @@
 /** Mirrors on real nodes: loading, updating, failover and closing. */
 import test from "ava";
 import { ClientError, type Mirror } from "../../../lib/client/sdk/connect.ts";
+import type { Fetch } from "../../../lib/client/sdk/exchange.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { CLOSED_URL } from "./support.ts";
@@ -84,4 +85,16 @@ test("a permanent load error closes the mirror and is reported", async (t) => {
   enough.abort(reason);
   t.is(await t.throwsAsync(stopped.ready), reason);
   t.deepEqual([stopped.state, stopped.failure], ["closed", undefined]);
+});
+
+test("a mirror whose balancer never lists at the watched node still loads, after twenty attempts", async (t) => {
+  const [watched, listed] = [await startTestNode(t), await startTestNode(t)];
+  await connect(listed.url).put("k", 1);
+  let listings = 0;
+  const balanced: Fetch = (input, init) =>
+    fetch(input.includes("/v1/kv") && ++listings > 0 ? input.replace(watched.url, listed.url) : input, init);
+  const mirror = connect({ nodes: [watched.url], fetch: balanced }).mirror();
+  t.teardown(() => mirror.close());
+  await mirror.ready;
+  t.deepEqual([shown(mirror), listings], [{ k: 1 }, 20]);
 });

@@ -74,6 +74,16 @@ function startWriters([incrementing, claiming]: readonly Agent[], at: number): W
   ]);
 }
 
+/** A TLS handshake for each request would cost far more than the request. */
+async function checkReuse(agent: Agent): Promise<void> {
+  const opened = async () => Number(/\nTcp: (?:-?\d+ ){4}(\d+)/.exec(await readFile("/proc/net/snmp", "utf8"))![1]);
+  const [before, sinceMs] = [await opened(), performance.now()];
+  for (let i = 0; i < 100; i++) await ask(agent, { path: "/ping" });
+  // HAProxy checks each node once a second.
+  const checks = (3 * (performance.now() - sinceMs)) / 1_000;
+  assert.ok((await opened()) - before - checks < 50, "the proxy opens a connection for each request");
+}
+
 async function play(t: Teardown): Promise<void> {
   const site = await Site.open(t, 3);
   const { nodes } = await createProcessCluster(t, { count: 3, site, Node: TlsNode, timeout: 15, flags: ["--voters=node1,node2,node3"] });
@@ -82,6 +92,7 @@ async function play(t: Teardown): Promise<void> {
   await waitFor("readiness", async () => (await Promise.all(nodes.map(({ url }) => fetch(`${url}/readyz`)))).every(({ ok }) => ok));
   await startProxy(t, nodes);
   const clients = await clientsOf(nodes);
+  await checkReuse(clients[0]![0]!);
   const writers = clients.flatMap(startWriters);
   t.teardown(() => void Promise.allSettled(writers.map((writer) => writer.stop())));
   const readers = clients.map((agents) => agents[2]!);
@@ -90,6 +101,9 @@ async function play(t: Teardown): Promise<void> {
     const sinceMs = performance.now();
     await Promise.all(readers.map((agent) => waitFor("a read", async () => (await read(agent)) === 200, { nodes })));
     await waitFor("all writers", () => writers.every(({ servedMs }) => servedMs > sinceMs), { nodes });
+  };
+  const allReadsSucceed = async (): Promise<void> => {
+    for (let i = 0; i < 20; i++) assert.deepEqual(await Promise.all(readers.map(read)), [200, 200, 200]);
   };
   const isAt = async (agent: Agent, { name }: NodeProcess): Promise<boolean> =>
     (await ask(agent, { path: "/status" }).catch(() => undefined))?.text.includes(`{"name":"${name}"`) === true;
@@ -107,9 +121,8 @@ async function play(t: Teardown): Promise<void> {
     await served();
     const heal = await begin(victim);
     const sinceMs = performance.now();
-    if (name === "stopped") for (let i = 0; i < 20; i++) assert.deepEqual(await Promise.all(readers.map(read)), [200, 200, 200]);
-    await served();
-    console.log(`a primary is ${name}: all clients are served after ${Math.round(performance.now() - sinceMs)} ms`);
+    const report = () => console.log(`a primary is ${name}: all clients are served after ${Math.round(performance.now() - sinceMs)} ms`);
+    await Promise.all([served().then(report), name === "stopped" && allReadsSucceed()]);
     await heal();
   }
   await Promise.all(writers.map((writer) => writer.stop()));

@@ -44,7 +44,7 @@ export class Writer {
   }
 
   async #run(write: (key: string) => Promise<Outcome>): Promise<void> {
-    for (let number = 0; !this.#isStopped; await sleep(50)) {
+    for (let number = 0; !this.#isStopped; await sleep(100)) {
       const [key, startedMs] = [`${this.name}-${number}`, performance.now()];
       const outcome = await write(key).catch((error: unknown) => (error instanceof RangeError ? Promise.reject(error) : "unknown"));
       this.outcomes.set(key, outcome);
