@@ -2,9 +2,10 @@
  * `npm test` runs the quick tier, and `npm run test:full` (--full) both tiers: test/README.md. Both end with "N passed, N failed", where
  * each ava test counts as one, and so does each other step.
  * `npm test -- PATH... [--FLAG...]` runs the test files of either tier whose path starts with a PATH, and passes the flags to ava.
+ * `npm run test:full -- --failed` runs the parts that have failed or not run since the last whole run began.
  * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails. Without it, only each step and file has a limit.
  */
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
@@ -12,6 +13,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { bundleTests, importsOf } from "./bundle.mjs";
+import { beginWholeRun, hasBegun, hasPassed, noteResult, secondsOf } from "./parts.mjs";
 import { ALONE, describe, grouped, LONGEST } from "./tiers.mjs";
 
 /** Tests mostly wait for their nodes. The upper limit leaves each test process a block of ports (test/support/ports.ts). */
@@ -23,14 +25,20 @@ const STEP_MINUTES = 35;
 
 const words = process.argv.slice(2);
 const isFull = words.includes("--full");
-const avaFlags = words.filter((word) => word.startsWith("-") && word !== "--full");
+const isRerun = words.includes("--failed");
+const avaFlags = words.filter((word) => word.startsWith("-") && word !== "--full" && word !== "--failed");
 const paths = words.filter((word) => !word.startsWith("-"));
 const isQuickRun = !isFull && paths.length === 0;
+if (isRerun && !(isFull && hasBegun)) {
+  console.error("--failed continues a run of the full tier in this checkout: begin one with npm run test:full");
+  process.exit(2);
+}
+if (isFull && !isRerun && paths.length === 0) beginWholeRun();
 
 // Node parses these certificates at every start, and the tests only talk to loopback. Installations need them.
 const { NODE_EXTRA_CA_CERTS: certificates, ...env } = process.env;
 env.INSTALL_CA_CERTS = certificates;
-env.SEED ??= String(isFull ? seedOfCommit() : 1);
+env.SEED ??= String(isFull ? seedOfVersion() : 1);
 if (isQuickRun) Object.assign(env, { TEST_TIER: "quick", PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" });
 env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");
 process.on("exit", () => rmSync(join(env.TEST_TIMES, ".."), { recursive: true }));
@@ -48,9 +56,10 @@ process.on("exit", () => [...running.keys()].forEach(killGroup));
 if (paths.length === 0) for (const folder of ["scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
 const named = [...new Set((paths.length === 0 ? ["test/"] : paths).flatMap(testFilesAt))];
 const modules = await importsOf(named);
-const chosen = named.map((file) => describe(file, modules)).filter(({ isQuick }) => isQuick || !isQuickRun);
+const described = named.map((file) => describe(file, modules));
+const chosen = described.filter(({ file, isQuick }) => (isQuick || !isQuickRun) && isDue(isQuick ? "quick" : file));
 // Named files get a process each.
-const groups = paths.length > 0 ? chosen.map((one) => [one]) : grouped(chosen);
+const groups = paths.length > 0 ? chosen.map((one) => [one]) : grouped(chosen).filter((group) => group.length > 0);
 const bundles = await bundleTests(groups.map((group) => group.map(({ file }) => file)));
 const available = await withoutMissingTools(groups.map(([first], at) => ({ ...first, path: bundles[at] })));
 // A long file stops at its first failure, because each further one could cost another timeout.
@@ -62,10 +71,14 @@ await Promise.all([runBundles(available.filter(({ file }) => !ALONE.test(file)))
 console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
 
-/** Each commit tries new random cases, and the same ones on every machine. Outside a git checkout the seed is random. */
-function seedOfCommit() {
-  const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD^{tree}"], { encoding: "utf8" });
-  return status === 0 ? parseInt(stdout.slice(0, 7), 16) : Math.floor(Math.random() * 2 ** 28);
+/** The same for all commits of a release, so that its parts can run at different times. New seeds belong to the campaigns. */
+function seedOfVersion() {
+  const [major, minor] = JSON.parse(readFileSync("package.json", "utf8")).version.split(".").map(Number);
+  return (100 * major + minor) * 1_000_000;
+}
+
+function isDue(part) {
+  return !isRerun || !hasPassed(part);
 }
 
 function testFilesAt(prefix) {
@@ -100,6 +113,7 @@ async function simulate(from, seedsByMode) {
 }
 
 async function step(name, args) {
+  if (!isDue(name)) return;
   const { code, output } = await node(name, args);
   total[code === 0 ? "passed" : "failed"]++;
   if (code !== 0) failed(`${name} (exit code ${code})`, output);
@@ -120,7 +134,8 @@ async function runBundles(all) {
   const quick = all.filter(({ isQuick }) => isQuick);
   if (quick.length > 0) await runAva("quick", quick, [`--concurrency=${FILES_MAX}`]);
   const queue = all.filter(({ isQuick }) => !isQuick);
-  queue.sort(({ file: a }, { file: b }) => LONGEST.test(b) - LONGEST.test(a) || b.localeCompare(a));
+  const expectedSeconds = ({ file }) => secondsOf(file) ?? (LONGEST.test(file) ? 300 : 30);
+  queue.sort((a, b) => expectedSeconds(b) - expectedSeconds(a) || b.file.localeCompare(a.file));
   const work = async () => {
     while (queue.length > 0) await runLong(queue.shift());
   };
@@ -212,7 +227,10 @@ async function node(name, args) {
   const [code, signal] = await once(child, "close");
   clearTimeout(timer);
   running.delete(child);
-  print(`ended after ${Math.round((performance.now() - startedMs) / 1000)} s`);
+  const seconds = (performance.now() - startedMs) / 1000;
+  print(`ended after ${Math.round(seconds)} s`);
+  const isWholePart = avaFlags.length === 0 && (name !== "quick" || paths.length === 0);
+  if (isFull && isWholePart) noteResult(name, code === 0, seconds);
   return { code: code ?? signal, output };
 }
 

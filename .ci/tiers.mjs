@@ -15,7 +15,7 @@ const TIMED =
 export const ALONE =
   /^test\/(torture\/(primary\/)?campaign|torture\/members|interop\/failover\/(cut|many-clients)|e2e\/many-clients|server\/primary\/(cut-off|one-history|slow))/;
 
-/** Started last, one of these would run alone at the end. */
+/** Started last, one of these would run alone at the end. Measured times replace this guess (parts.mjs). */
 export const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;
 
 /** Quick files share this many processes, which saves each file a second of loading and of warming up. */

@@ -21,6 +21,8 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: npm run test:full
+        env:
+          SEED: ${{ github.run_number }}0000
 
   clients:
     runs-on: ubuntu-latest

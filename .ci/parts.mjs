@@ -1,0 +1,39 @@
+/**
+ * What the full tier remembers between runs in one checkout: how long each part took, and which parts have not passed yet.
+ * A part is a step, a file with a process of its own, or all quick files together.
+ */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+
+const PATH = "node_modules/.cache/full-tier.json";
+
+const record = existsSync(PATH) ? JSON.parse(readFileSync(PATH, "utf8")) : { seconds: {}, passed: undefined };
+
+/** Whether a whole run has begun, which `--failed` can continue. */
+export const hasBegun = record.passed !== undefined;
+
+export function beginWholeRun() {
+  record.passed = [];
+  save();
+}
+
+export function hasPassed(name) {
+  return record.passed?.includes(name) === true;
+}
+
+/** Undefined if the part has never passed here. */
+export function secondsOf(name) {
+  return record.seconds[name];
+}
+
+/** Saved at once, so that a run that is interrupted can be continued. */
+export function noteResult(name, isPassed, seconds) {
+  if (isPassed) record.seconds[name] = Math.round(seconds);
+  record.passed &&= [...record.passed.filter((one) => one !== name), ...(isPassed ? [name] : [])];
+  save();
+}
+
+function save() {
+  mkdirSync(dirname(PATH), { recursive: true });
+  writeFileSync(PATH, JSON.stringify(record, undefined, 2));
+}
