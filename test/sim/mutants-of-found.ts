@@ -210,7 +210,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "clock-set-while-guessing",
     name: "the checks expect a guessed time to ignore a clock that is set",
     file: "lib/sim/world/faults.ts",
-    find: "machine.running?.clock.followsSystemClock === true",
+    find: "machine.running?.clock.time.isGuessed === true",
     replace: "false",
   },
   {
