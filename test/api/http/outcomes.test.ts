@@ -9,9 +9,8 @@ import type { Storage } from "../../../lib/core/ports.ts";
 import { httpErrorOf } from "../../../lib/net/http/errors.ts";
 import { isClientWrite } from "../../../lib/net/http/url.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { startWithPrimary } from "../../server/primary/support.ts";
 import { send } from "../../support/http.ts";
-import { startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode } from "../../support/nodes.ts";
 import { freePort } from "../../support/ports.ts";
 import { grpcClient } from "../grpc/support.ts";
 import { connectLines } from "../redis/resp-client.ts";
@@ -48,13 +47,6 @@ test("a stored write that cannot wait for its copies is not reported as refused"
   const { status, json, headers } = await send(node.url, "POST", "/v1/kv/n/increment?w=2");
   t.deepEqual([status, json.type, headers["retry-after"]], [503, "/docs#too-few-copies", undefined]);
   t.is((await send(node.url, "GET", "/v1/kv/n")).text, "1");
-});
-
-test("a change of members that a follower has forwarded keeps the primary's error", async (t) => {
-  const [, follower] = await startWithPrimary(t, 2, () => ({ storage: failingStorage() }));
-  const push = (key: string) => send(follower.url, "POST", `/v1/collections/${key}`, { body: '{"type":"list","set":[{"value":"a"}]}' });
-  await until("a first push", async () => (await push("list")).status === 200);
-  t.like(await push("doomed"), { status: 504, json: { type: "/docs#unknown-outcome" } });
 });
 
 test("beside unread responses, a write gets its result where a read is refused, and never a status that invites a retry", (t) => {

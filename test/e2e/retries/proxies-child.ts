@@ -5,6 +5,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { Agent, request, type RequestOptions } from "node:https";
 import { text as textOf } from "node:stream/consumers";
 import { isListening, shippedConfiguration, startNginx } from "../../support/nginx.ts";
+import { PATIENCE_MS } from "../../support/patience.ts";
 import { contentOf, createProcessCluster, primaryOf } from "../../support/process-clusters.ts";
 import { NodeProcess } from "../../support/processes.ts";
 import { withTeardown, type Teardown } from "../../support/teardown.ts";
@@ -15,7 +16,7 @@ import { outcomeOfHttp, Writer } from "./table.ts";
 
 const [proxy, certs] = process.argv.slice(2);
 
-/** A writer gives up after this. A reader does not, so a proxy that leaves it waiting fails the test. */
+/** A writer gives up after this. A reader waits as long as the test does, so a proxy that leaves it waiting fails the test. */
 const WRITE_TIMEOUT_MS = 15_000;
 
 const withTls = (text: string): string => text.replaceAll("http://", "https://");
@@ -96,7 +97,8 @@ async function play(t: Teardown): Promise<void> {
   const writers = clients.flatMap(startWriters);
   t.teardown(() => void Promise.allSettled(writers.map((writer) => writer.stop())));
   const readers = clients.map((agents) => agents[2]!);
-  const read = (agent: Agent) => ask(agent, { path: "/v1/count" }).then(({ status }) => status, String);
+  const read = (agent: Agent) =>
+    ask(agent, { path: "/v1/count", signal: AbortSignal.timeout(PATIENCE_MS) }).then(({ status }) => status, String);
   const served = async (): Promise<void> => {
     const sinceMs = performance.now();
     await Promise.all(readers.map((agent) => waitFor("a read", async () => (await read(agent)) === 200, { nodes })));

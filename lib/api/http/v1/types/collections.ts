@@ -177,16 +177,6 @@ async function run<Result>(commands: CommandContext, command: Command, key: stri
   }
 }
 
-/** A node that runs a forwarded command reports its errors as Redis does. */
-const KINDS_BY_PREFIX = new Map<string, ProblemName>([
-  ["UNKNOWN", "unknown-outcome"],
-  ["MISCONF", "disk-full"],
-  ["BUSY", "overloaded"],
-  ["LOADING", "stopping"],
-  ["CLUSTERDOWN", "unavailable"],
-  ["TRYAGAIN", "unavailable"],
-]);
-
 /** The first word of the message is the kind of problem, or a Redis error prefix. */
 function problemOf({ message }: CommandError, { name }: Command): HttpError {
   if (message.endsWith(`does not know ${name}`)) {
@@ -194,7 +184,7 @@ function problemOf({ message }: CommandError, { name }: Command): HttpError {
     return new HttpError(502, "the node that stores the key runs a version without /v1/collections; upgrade it", { hint });
   }
   const word = message.slice(0, message.indexOf(" "));
-  const kind = Object.hasOwn(PROBLEM_KINDS, word) ? (word as ProblemName) : (KINDS_BY_PREFIX.get(word) ?? "invalid");
+  const kind = Object.hasOwn(PROBLEM_KINDS, word) ? (word as ProblemName) : "invalid";
   return new HttpError(PROBLEM_KINDS[kind].status, message.slice(word.length + 1), { kind });
 }
 
