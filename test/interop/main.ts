@@ -10,6 +10,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<{ readonly section: Sectio
   redis: () => import("./redis.ts"),
   applications: () => import("./applications.ts"),
   voters: () => import("./voters.ts"),
+  servers: () => import("./servers.ts"),
   locks: () => import("./locks.ts"),
   mqtt: () => import("./mqtt.ts"),
   package: () => import("./package.ts"),

@@ -12,13 +12,13 @@ import { startProgram } from "./programs.ts";
 import type { Ledger } from "./scenario.ts";
 
 /** Resolves with its port. */
-export async function startHaproxy(t: Teardown, { sentinels }: PrimaryCluster, ledger: Ledger): Promise<number> {
+export async function startHaproxy(t: Teardown, { sentinels }: PrimaryCluster, ledger: Ledger, balance = "roundrobin"): Promise<number> {
   const [folder, port] = await Promise.all([temporaryFolder(t), freePort()]);
   const config = `
     listen concord
       bind 127.0.0.1:${port}
       mode tcp
-      balance roundrobin
+      balance ${balance}
       option redispatch
       timeout connect 1s
       timeout client 1h
