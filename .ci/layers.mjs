@@ -129,6 +129,7 @@ const layers = {
       // The page and `concord doctor` share their findings.
       ...["lib/web/run/findings.ts", "lib/web/run/primary.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
       ...["lib/web/run/finding.ts", "lib/web/run/site-findings.ts", "lib/web/run/layout-findings.ts", "lib/web/run/voters.ts"],
+      "lib/web/run/time-findings.ts",
     ],
     node: true,
   },
