@@ -120,6 +120,8 @@ function send(
 
 /** Some proxies decode a path, and then merge its slashes and resolve its dots. The node refuses a path that differs from this header. */
 function pathCheck(target: string): Record<string, string> {
+  // From another origin, a browser would need the node's consent to the header, which no release gives.
+  if (isBrowser()) return {};
   const path = target.split("?", 1)[0]!;
   return /\/(?:\/|\.\.?(?:\/|$))/.test(path.replaceAll("%2F", "/")) ? { "concord-path": path } : {};
 }
