@@ -5,9 +5,9 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
   {
     plan: "slow-time-reply",
     name: "a reply that took seconds shifts a correct cluster time",
-    file: "lib/core/time/time-votes.ts",
-    find: "medianOf(exact)",
-    replace: "medianOf(winners)",
+    file: "lib/core/time/cluster-time.ts",
+    find: "aheadMs - doubtfulMs",
+    replace: "aheadMs",
   },
   {
     plan: "damaged-sweep",
