@@ -12,8 +12,8 @@ export function siteFindings(name: string, { isFull, refusedBytes }: Partial<Pee
   }
   if (refusedBytes !== undefined) {
     const text =
-      `It answered 413 to a request of ${size(refusedBytes)}, so large values stay there. ` +
-      "Raise its limit on request bodies to 16 MiB, in nginx with client_max_body_size.";
+      `It answered 413 to a request of ${size(refusedBytes)}, or held it back for over 30 s, so large values stay there. ` +
+      "Let it pass bodies of 16 MiB on while they arrive, in nginx with client_max_body_size and proxy_request_buffering off.";
     findings.push({ what: `A proxy refuses large requests from ${name}`, isBad: true, text });
   }
   return findings;
