@@ -124,7 +124,8 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   },
   encodings: { example: "SET a 1; OBJECT ENCODING a" },
   "cached counts": { example: "PFADD p a; PFCOUNT p; GET p" },
-  "scan cursors": { example: "SET a 1; SCAN 18446744073709551615" },
+  // Redis reads only its last bucket.
+  "scan cursors": { example: `MSET ${[..."abcdefghijklmnopqrst"].join(" 1 ")} 1; SCAN 18446744073709551615` },
   "script protocol": { example: "EVAL redis.setresp(3) 0" },
   "script library": { example: "EVAL return(type(redis.breakpoint)) 0" },
   "script integers": { example: "EVAL return(_G.string.format('%d',2^40)) 0" },
