@@ -136,6 +136,10 @@ test("the deletions that a full repair names do not make it too costly", async (
   for (const from of [241_893_584, 241_893_593]) t.deepEqual((await runSeeds({ from, count: 1 })).failed, []);
 });
 
+longTest("after power cuts, the spokes of a star follow a correction and their hub's majority at once", async (t) => {
+  for (const from of [5_263, 1_798_990_002_283]) t.deepEqual((await runSeeds({ from, count: 1 })).failed, []);
+});
+
 for (const [seed, what, isLong] of [
   [3_039, "clones of an older folder share an address, and the hub is emptied", false],
   [3_419, "both hubs are restored, and a new shop joins", true],

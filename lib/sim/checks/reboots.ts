@@ -75,6 +75,9 @@ function isRight(world: World, machine: Machine): boolean {
 function writeBrief(world: World, machine: Machine): void {
   const { running, name } = machine;
   if (running?.clock.time.isGuessed !== true || !running.node.replica.time.isCertain(running.clock.now())) return;
+  // A long leap outlasts the peers' reports, so a guess that came from a peer changes for a moment.
+  const isNearLeap = (atMs: number) => world.events.nowMs - SWEPT_ONCE_MS < atMs && atMs < world.events.nowMs + FREED_WITHIN_MS;
+  if (world.plan.faults.some(({ kind, atMs }) => kind === "leap" && isNearLeap(atMs))) return;
   const key = `${PREFIX}${name}/brief/${world.events.nowMs}`;
   const errorMs = errorOf(world, machine);
   world.events.after(SWEPT_ONCE_MS, () => write(machine, { key, value: Buffer.from("1"), ttlMs: BRIEF_TTL_MS }));
