@@ -37,11 +37,13 @@ test("databases are copied one by one or all together, and a stream keeps its la
     "MSET x 1 y 2",
   ];
   for (const command of commands) await redis.sendCommand(command.split(" "));
+  await redis.sendCommand(["FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('one', function() return 1 end)"]);
   redis.destroy();
   const node = await startTestNode(t, {});
   const send = await connectLines(t, node.port);
   const run = (...flags: string[]) => runWithStreams(importCommand, [...flags, `--node=${node.url}`]);
   const { exitCode, stderr } = await run(`--from=${url}/0`);
+  t.regex(stderr, /warning: the server's functions were not imported/);
   const reads = ["GET version", "LRANGE queue 0 -1", "ZRANGE ranks 0 -1 WITHSCORES", "SELECT 2", "DBSIZE"];
   t.deepEqual(await Promise.all(reads.map(send)), ["$1.10", "[$a $007]", "[$low $1.5 $top $inf]", "+OK", ":0"]);
   t.deepEqual(await Promise.all(["SELECT 0", "XRANGE events - +", "XADD events 2-* c 3", "SELECT 2"].map(send)), [

@@ -93,6 +93,7 @@ function reportUnreadData(info: string | undefined, sizes: ReadonlyMap<number, n
   for (const [number, keys] of sizes) {
     if (!read.includes(number)) report.warn(`keys in database ${number} were not imported; end the URL with /${number} for them`, keys);
   }
+  if (/^number_of_functions:[1-9]/m.test(info)) report.warn("the server's functions were not imported; send their code with EVAL");
   if (/^cluster_enabled:1/m.test(info)) report.incomplete("the server is one shard of a Redis Cluster; import from each primary");
 }
 
