@@ -139,10 +139,10 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the cluster time by {{ $value | humanizeDuration }}"
           description: "Either may be wrong: concord doctor compares all clocks. Enable NTP before the next reboot."
-      - alert: ConcordTimeGuessed
-        expr: concord_time_guessed == 1
+      - alert: ConcordRemovalLags
+        expr: concord_removal_lag_seconds > 3600
         for: 30m
         labels: { severity: look }
         annotations:
-          summary: "{{ $labels.instance }} has guessed the cluster time since a reboot"
-          description: "Expired values stay on its disk. concord doctor says which clock to correct, or which member to start or forget."
+          summary: "{{ $labels.instance }} keeps values that expired up to {{ $value | humanizeDuration }} ago"
+          description: "Its cluster time has been a guess since a reboot. concord doctor says which clock to correct, or which member to start or forget."

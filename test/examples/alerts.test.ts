@@ -39,7 +39,7 @@ const FAULTS: Readonly<Record<string, readonly [metric: string, value: number]>>
   ConcordCertificateEnds: ["concord_certificate_expiry_timestamp_seconds", 20 * 86_400],
   ConcordRenewalRefused: ["concord_certificate_renewal_refused", 1],
   ConcordClockOff: ["concord_clock_offset_seconds", -90],
-  ConcordTimeGuessed: ["concord_time_guessed", 1],
+  ConcordRemovalLags: ["concord_removal_lag_seconds", 7_200],
 };
 
 interface Sample {
