@@ -24,6 +24,15 @@ test("every repository path that a page mentions exists", (t) => {
   );
 });
 
+test("every page that a message or a comment names exists, also in released messages", (t) => {
+  const named = ["cmd", "lib"].flatMap(listFiles).flatMap((path) => readText(path).match(/examples\/manual\/[\w-]+\.md/g) ?? []);
+  const released = ["operating-voters", "restarting", "rotating-secrets", "settings"].map((name) => `examples/manual/${name}.md`);
+  t.deepEqual(
+    [...named, ...released].filter((path) => !existsSync(join(root, path))),
+    [],
+  );
+});
+
 test("every source file that a page names with a folder exists", (t) => {
   const names = (page: string) =>
     [...withoutFences(readText(page)).matchAll(/`([\w.-]+\/[\w./-]+\.(?:tsx?|mjs))`/g)].map(([, path]) => path!);

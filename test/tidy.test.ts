@@ -91,8 +91,14 @@ test("the manual: the table of contents lists all its pages, and every other pag
   t.deepEqual(unreached, []);
 });
 
-test("the manual: the README has at most 1,000 words", (t) => {
-  t.true(...compared(readText("README.md").split(/\s+/).length, "<=", 1_000));
+test("the manual: the README has at most 1,000 words, the guide 8,000, and the whole manual 39,000", (t) => {
+  // As `wc -w` counts them.
+  const wordsIn = (some: readonly string[]): number => some.map(readText).join("\n").match(/\S+/g)!.length;
+  const guide = targetsOf(CONTENTS, /^## The guide$[^]*?^## /m.exec(readText(CONTENTS))![0]);
+  t.true(...compared(guide.length, ">=", 10));
+  t.true(...compared(wordsIn(["README.md"]), "<=", 1_000));
+  t.true(...compared(wordsIn(guide), "<=", 8_000));
+  t.true(...compared(wordsIn(pages.filter((page) => page.startsWith("examples/manual/"))), "<=", 39_000));
 });
 
 function targetsOf(page: string, text = readText(page)): string[] {

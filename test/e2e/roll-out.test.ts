@@ -1,4 +1,4 @@
-/** The recipes of examples/manual/roll-out.md, with real processes: a hub behind nginx that ends TLS, a cluster key and tokens. */
+/** The recipes of examples/manual/sites.md, with real processes: a hub behind nginx that ends TLS, a cluster key and tokens. */
 import { randomBytes } from "node:crypto";
 import { cp, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -176,7 +176,7 @@ test.serial("a hub with its own certificate behind that proxy names the layout t
 
 test.serial("a shop with the manual's memory limits copies a store that is larger than its heap", async (t) => {
   const { hub, shop, proxy } = await rollOut(t, 30);
-  const limits = /NODE_OPTIONS="(.*)"/.exec(readText("examples/manual/roll-out.md"))![1]!.split(" ");
+  const limits = /NODE_OPTIONS="(.*)"/.exec(readText("examples/manual/sites.md"))![1]!.split(" ");
   await writeUsedStore(hub.options.folder!, { keys: 150_000, valueBytes: 1_000 });
   await proxy();
   await start(hub);

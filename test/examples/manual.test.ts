@@ -15,6 +15,7 @@ import { certificatesFor, clusterKeyFile, secretFile, tokenFile, WRITE_TOKEN } f
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 import { DONE, EXAMPLES, examplesIn, Scene } from "./manual.ts";
+import { readText } from "./test-lesson.ts";
 import { compared } from "../support/explained.ts";
 
 needTool("mosquitto_pub");
@@ -51,7 +52,7 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   for (const page of ["default-mode", "scripts", "http", "http-v1", "expiry", "retries", "restarting", "disks", "monitoring"])
     await scene.page(page);
   await notices(scene, "event: push", () => put(scene, "hello"));
-  await scene.page("command-line", { before: "concord console" });
+  await scene.page("command-line");
   await scene.page("upgrading");
 
   await scene.node(8003);
@@ -183,7 +184,7 @@ test.serial("the pages that use npm start: the first steps, a conflict and a cut
   scene.replace({ '"$@"; }': '"$@"; }; "concord" help put' });
   t.regex((await scene.page("getting-started", { before: "concord serve" })).join(), /concord put/);
   await scene.page("conflicts");
-  await scene.page("local-cluster");
+  await scene.page("examples/teaching/local-cluster.md");
   await notices(scene, "data: ", () => put(scene, "hello"));
   await scene.stop();
   await scene.page("getting-started", { from: "concord serve" });
@@ -192,7 +193,7 @@ test.serial("the pages that use npm start: the first steps, a conflict and a cut
 test.serial("the pages that start one node: the console, embedding and gRPC", async (t) => {
   const scene = await Scene.open(t);
   scene.replace({ "--port=8081": "--port=8001 --first-port=8001", "3000": "8004" });
-  await scene.page("command-line", { from: "concord console" });
+  await scene.page("other-stores", { from: "concord console" });
   for (const visits of ["1", "2"]) t.deepEqual(await scene.page("embedding", { before: "createNode" }), [visits]);
   const show = "await node.ready; console.log(node.kv.status().address); process.exit();";
   const embedded = await scene.page("embedding", { from: "createNode", around: ["", show] });
@@ -204,7 +205,7 @@ test.serial("the pages that start one node: the console, embedding and gRPC", as
 
 test.serial("the pages with keys, tokens and TLS", async (t) => {
   const scene = await Scene.open(t);
-  scene.replace({ "n2.example.org:8001": "127.0.0.1:8002", "n2.example.org": "127.0.0.1", "n1.example.org": "localhost" });
+  scene.replace({ "n2.example.org:8001": "127.0.0.1:8002", "n2.example.org,n3.example.org": "127.0.0.1", "n1.example.org": "localhost" });
   scene.replace({ "0.0.0.0": "127.0.0.1", "10.0.0.1:8001": "127.0.0.1:8002", "10.0.0.3": "127.0.0.1" });
   await scene.page("security", { before: "concord get" });
   const token = /^rw (\S+)/m.exec(readFileSync(scene.path("tokens"), "utf8"))![1]!;
@@ -225,16 +226,16 @@ test.serial("the page on several sites", async (t) => {
   const peersAt = async (port: number) =>
     (await getJson<{ readonly peers: readonly { readonly via?: string }[] }>(scene, "/status", port)).peers;
   await waitFor("the hub to relay", async () => (await peersAt(8002)).some(({ via }) => via === "hub"));
-  await scene.page("sites", { from: "concord members" });
+  await scene.page("sites", { from: "concord members", before: "NODE_OPTIONS" });
   t.is(await waitFor("the relayed write", async () => (await getJson(scene, "/v1/kv/order/1", 8003)) === 3), true);
 });
 
 // e2e/roll-out.test.ts runs these settings behind nginx.
-test.serial("the page on rolling out a star", async (t) => {
+test.serial("a hub behind a proxy", async (t) => {
   const scene = await Scene.open(t);
   scene.replace({ "https://hub.example.org": "http://localhost:8001" });
   for (const argv of ["cluster.key", "--tokens tokens"]) await scene.prepare(`concord keygen ${argv}`);
-  await scene.page("roll-out");
+  await scene.page("sites", { from: "NODE_OPTIONS" });
   t.truthy(await waitFor("the shop to join", () => scene.lastLines.find((line) => line.includes("All peers are up"))));
 });
 
@@ -261,7 +262,7 @@ test.serial("the pages of agreed keys, on three nodes with etcd", async (t) => {
 
 test.serial("the other ways to start agreed keys", async (t) => {
   const scene = await Scene.open(t);
-  const restart = async (page: string, from: string, before: string): Promise<void> => {
+  const restart = async (page: string, from: string, before?: string): Promise<void> => {
     await scene.page(page, { from, before });
     await scene.stop();
     await scene.prepare("rm -r data");
@@ -280,9 +281,9 @@ test.serial("the other ways to start agreed keys", async (t) => {
   scene.replace({ "=etcd-login": `=${await secretFile(t, "root:secret\n")}` });
   for (const n of [1, 2, 3])
     scene.replace({ [`https://etcd${n}:2379`]: url, [`808${n}`]: `800${n}`, [`:700${n}`]: `:${raftPorts[n - 1]}` });
-  await restart("etcd", "--agree-login-file", "RAFT_BIND_ADDR");
+  await restart("etcd", "--agree-login-file");
 
-  await scene.page("etcd", { from: "RAFT_BIND_ADDR" });
+  await scene.page("other-stores", { before: "concord console" });
   await waitFor("an agreed write", async () => (await put(scene, "key1")).ok);
   t.is(await getJson(scene, "/v1/kv/key1"), 1);
 });
@@ -345,7 +346,9 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
     await connectLines(t, redisPort)
   )("RPUSH jobs imported");
   scene.replace({ "localhost:6379": `127.0.0.1:${redisPort}` });
-  await scene.page("from-redis", { before: "concord status" });
+  const flags = readText("examples/manual/from-redis.md").match(/(?<=^- `)--\S+(?=`)/gm)!;
+  for (const { text } of EXAMPLES.filter(({ page, text }) => page === "voters" && text.startsWith("concord serve")))
+    await scene.prepare(text.replace(" --peers", ` ${flags.join(" ")} --peers`));
   const urls = [8001, 8002, 8003].map((port) => ({ url: `http://127.0.0.1:${scene.port(port)}` }));
   const allFollow = async () => (await Promise.all(urls.map(primaryStatus))).every(({ copies }) => copies.length === 2);
   await waitFor("two followers", allFollow);
@@ -353,7 +356,6 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
   await scene.page("from-redis", { from: "concord status", around: ["", "redis.disconnect(); process.exit();"] });
   t.deepEqual(await getJson(scene, "/v1/kv/jobs"), ["imported", "send mail"]);
   t.like(await primaryStatus(urls[0]!), { role: "primary" });
-  await scene.page("sentinel");
   t.deepEqual(await scene.page("applications", { around: ["", "process.exit();"] }), ["welcome-7"]);
   t.deepEqual(await getJson(scene, "/v1/kv/bull:mail:wait"), ["welcome-7"]);
 });
@@ -361,7 +363,6 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
 test.serial("the pages of voters and locks", async (t) => {
   const scene = await Scene.open(t);
   await scene.page("voters");
-  await scene.page("operating-voters");
   scene.write("nightly.sh", "#!/bin/sh\n");
   chmodSync(scene.path("nightly.sh"), 0o755);
   const given = `import { connect } from "concord/client"; const client = connect("http://localhost:8001");

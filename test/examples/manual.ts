@@ -52,12 +52,13 @@ function commandsIn(script: string): string[] {
   return Array.from(script.matchAll(/(?:\\[^]|"[^"]*"|'[^']*'|[^\n])+/g), ([text]) => text.trim()).filter((text) => text !== "");
 }
 
-/** The first page needs systemd and several machines. The second is one session, which operate.test.ts runs like a lesson. */
-const RUN_ELSEWHERE = /\/(?:deploying|rotating-secrets)\.md$/;
+/** This page needs systemd and several machines. */
+const NOT_RUN = "examples/manual/deploying.md";
 
 export const EXAMPLES: readonly Example[] = ["examples/manual", "cmd", "lib"]
   .flatMap(listFiles)
-  .filter((path) => path.endsWith(".md") && !RUN_ELSEWHERE.test(path))
+  .filter((path) => path.endsWith(".md") && path !== NOT_RUN)
+  .concat("examples/teaching/local-cluster.md")
   .flatMap((page) => examplesIn(page.replace(/^examples\/manual\/(.*)\.md$/, "$1"), readText(page)))
   // readme.ts runs the README's commands.
   .concat(examplesIn("README.md", readText("README.md")).filter(({ kind }) => kind === "program"));

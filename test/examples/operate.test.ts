@@ -4,7 +4,7 @@ import { SERVE_ARGS } from "../../cmd/commands/serve.ts";
 import { readText, testPage } from "./test-lesson.ts";
 import { compared } from "../support/explained.ts";
 
-testPage("examples/manual/rotating-secrets.md", { section: "Rehearsal" });
+testPage("examples/drills/rotating-secrets.md", { section: "Rehearsal" });
 
 test("the deployment and container files use only flags that exist", (t) => {
   const variables = flagNames(SERVE_ARGS).map((name) => `CONCORD_${name.toUpperCase().replaceAll("-", "_")}`);

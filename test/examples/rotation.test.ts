@@ -7,7 +7,7 @@ import { tryCertificate } from "../../lib/net/auth/tls-trial.ts";
 import { cloneFor, readText } from "./test-lesson.ts";
 
 const blocksIn = (text: string): string[] => [...text.matchAll(/^```sh\n([^]*?)^```$/gm)].map(([, block]) => block!);
-const [setup = "", ...parts] = readText("examples/manual/rotating-secrets.md").split(/^(?=\*\*|No write failed)/m);
+const [setup = "", ...parts] = readText("examples/drills/rotating-secrets.md").split(/^(?=\*\*|No write failed)/m);
 const RECIPES = parts.slice(0, 4).map(blocksIn);
 const SECRETS = "data/rotation/secrets";
 

@@ -71,11 +71,11 @@ export interface NodeReport extends NodeStatus, Partial<RingStatus> {
   /** Present if the node runs with --agree. */
   readonly agreement?: AgreementView;
   readonly agreedPrefixes?: readonly { readonly prefix: string; readonly state: string }[];
-  /** The number of keys in etcd, which `keys` does not include. It may be a few seconds old. */
+  /** The number of keys in etcd, which `keys` does not include. It may be a minute old. */
   readonly agreedKeys?: number;
   /** Present if the node uses an MQTT broker. */
   readonly mqtt?: BrokerView;
-  /** Client requests over HTTP and the Redis protocol since the process started. */
+  /** Client requests over HTTP and the Redis protocol since the process started. `slowMs`: the last minute's 99th percentile. */
   readonly requests?: { readonly reads: number; readonly writes: number; readonly refused: number; readonly slowMs?: number };
   /** Present if scheduled backups are enabled. */
   readonly backups?: BackupsView;
