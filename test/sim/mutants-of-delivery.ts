@@ -11,7 +11,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
   ["a full batch loses a message", FAN_OUT, "FAN_OUT.batchMessagesMax) distribute();", "FAN_OUT.batchMessagesMax) messages.pop();"],
   ["an overflow cuts a message short", FAN_OUT, "this.#clear();\n    this.#sink", "this.#clear();\n    this.#rest = [];\n    this.#sink"],
   ["a watcher goes on after an overflow", STREAM, "this.say(OVERRUN);\n    this.end();", ""],
-  ["a new watcher gets earlier events again", STREAM, "distribute();\n    const audience", "const audience"],
+  ["a new watcher gets earlier events again", STREAM, "distribute();\n      const reader", "const reader"],
   ["a heartbeat's id passes unsent events", STREAM, "distribute();\n      if (this.onEnd", "if (this.onEnd"],
   ["an event arrives once for each matching prefix", STREAM, "kept.length === 0 || !prefix.startsWith(kept.at(-1)!)", "true"],
   ["a watcher with an unknown id gets no reset", STREAM, "${RETRY_MS}\\n${reset}", "${RETRY_MS}\\n"],
