@@ -8,6 +8,7 @@ import { send as request } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";
 import { startProxiedCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { openProxy } from "../../support/proxy.ts";
+import { startRing } from "../../support/rings.ts";
 import { testInModes } from "./modes.ts";
 import { connectLines, type SendLine } from "./resp-client.ts";
 
@@ -154,6 +155,16 @@ longTest("large replies, commands and scripts are counted too", async (t) => {
   await repliesTo(send, `SET a ${"v".repeat(1_000_000)}; MGET${" a".repeat(70)}; EVAL return(string.rep('x',2^27)) 0`);
   await send(`DEL${" a".repeat(100_000)}`).catch(() => undefined);
   t.like(await countsAt(node), { "reply-size": 1, script: 1, "write-size": 1 });
+});
+
+longTest("keys of two slots on a ring, and a list without room at one place, are counted too", async (t) => {
+  const node = (await startRing(t, 1))[0]!;
+  const send = await connectLines(t, node.port);
+  await repliesTo(send, "RPUSH list a b; RENAME list other");
+  const replies = await Promise.all(Array.from({ length: 4_000 }, () => send("LINSERT list AFTER a x")));
+  const refused = replies.filter((reply) => reply.startsWith("-")).length;
+  t.not(refused, 0);
+  t.like(await countsAt(node), { "cross-slot": 1, "list-position": refused });
 });
 
 longTest("doctor names a key whose concurrent values are too large to merge, until it is overwritten", async (t) => {
