@@ -347,7 +347,7 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
   )("RPUSH jobs imported");
   scene.replace({ "localhost:6379": `127.0.0.1:${redisPort}` });
   const flags = readText("examples/manual/from-redis.md").match(/(?<=^- `)--\S+(?=`)/gm)!;
-  for (const { text } of EXAMPLES.filter(({ page, text }) => page === "voters" && text.startsWith("concord serve")))
+  for (const { text } of EXAMPLES.filter((one) => one.page === "voters" && one.text.startsWith("concord serve")))
     await scene.prepare(text.replace(" --peers", ` ${flags.join(" ")} --peers`));
   const urls = [8001, 8002, 8003].map((port) => ({ url: `http://127.0.0.1:${scene.port(port)}` }));
   const allFollow = async () => (await Promise.all(urls.map(primaryStatus))).every(({ copies }) => copies.length === 2);

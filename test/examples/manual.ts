@@ -79,7 +79,7 @@ const ADDRESS_OPTIONS = ["-h", "-p", "--first-port"];
 /** Selects the examples from the first one that contains `from` up to, and without, the next one that contains `before`. */
 export interface Part {
   readonly from?: string;
-  readonly before?: string;
+  readonly before?: string | undefined;
   /** For a program: code that comes before it and after it. */
   readonly around?: readonly [string, string];
 }
