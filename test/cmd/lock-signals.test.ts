@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ExecutionContext } from "ava";
-import { startVoters } from "../server/primary/support.ts";
+import { startSteadyVoters } from "../server/primary/support.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { testOnLinux } from "../support/linux.ts";
 import { until } from "../support/nodes.ts";
@@ -25,7 +25,7 @@ function isRunning(pid: number): boolean {
 }
 
 async function startJob(t: ExecutionContext, ending: string) {
-  const [{ nodes }, folder] = await Promise.all([startVoters(t), temporaryFolder(t)]);
+  const [nodes, folder] = await Promise.all([startSteadyVoters(t), temporaryFolder(t)]);
   const node = nodes[0];
   writeFileSync(join(folder, "worker.cjs"), WORKER);
   const job = `ulimit -c 0; cd ${folder}; ${process.execPath} worker.cjs & until test -s pids; do sleep 0.1; done; ${ending}`;

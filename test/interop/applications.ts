@@ -3,7 +3,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { RunningNode, ServeOptions } from "../../lib/server/serve.ts";
-import { startVoters } from "../server/primary/support.ts";
+import { startSteadyVoters } from "../server/primary/support.ts";
 import { freePorts } from "../support/ports.ts";
 import { startRing } from "../support/rings.ts";
 import { withTeardown, type Teardown } from "../support/teardown.ts";
@@ -95,7 +95,7 @@ async function onTwoNodes(use: Use): Promise<void> {
 }
 
 async function useSessionsWithVoters(t: Teardown): Promise<void> {
-  await useExpressSession((await startVoters(t)).nodes.slice(1));
+  await useExpressSession((await startSteadyVoters(t)).slice(1));
 }
 
 async function onRing(options: Partial<ServeOptions>, use: (node: Pick<RunningNode, "port">) => Promise<void>): Promise<void> {

@@ -8,7 +8,7 @@ import { longTest } from "../support/long.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { holdsAsync } from "../support/property.ts";
 import { hashAt, startRing } from "../support/rings.ts";
-import { startVoters } from "./primary/support.ts";
+import { startSteadyVoters } from "./primary/support.ts";
 
 interface Pair {
   readonly value: unknown;
@@ -68,7 +68,7 @@ longTest("so has a ring, which refuses /replicate", async (t) => {
 });
 
 longTest("so have voters", async (t) => {
-  await compareWithSingleNode(t, (await startVoters(t)).nodes);
+  await compareWithSingleNode(t, await startSteadyVoters(t));
 });
 
 test("during an upgrade, a node is shown with the hash that an older node has for the same data", (t) => {

@@ -4,6 +4,7 @@
  */
 import { appendFileSync } from "node:fs";
 import ava, { type ExecutionContext } from "ava";
+import { renewPatience } from "./wait.ts";
 
 type Run = (t: ExecutionContext) => void | Promise<void>;
 
@@ -17,6 +18,7 @@ function test(title: string, run: Run): void {
   const isShared = !ava.meta.file.endsWith(file.replace(/\.ts$/, ".js"));
   // A test that computes would starve the timers of others.
   ava.serial(isShared ? `${file} › ${title}` : title, (t) => {
+    if (!sums.has(file)) renewPatience();
     const before = sums.get(file) ?? { seconds: 0, cpu: 0 };
     const [startedMs, startedCpu] = [performance.now(), process.cpuUsage()];
     log(file, { ...before, title });

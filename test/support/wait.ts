@@ -14,6 +14,11 @@ export interface WaitOptions {
 /** The first wait of this process that used up its patience. The file has failed then, so its other tests do not wait as long again. */
 let ranOut: string | undefined;
 
+/** For the next file in a shared process, which has not failed. */
+export function renewPatience(): void {
+  ranOut = undefined;
+}
+
 /** Polls until the result is neither false nor undefined. */
 export async function waitFor<T>(
   what: string,

@@ -1,6 +1,6 @@
 /** The modes in which a client's commands take different paths. */
 import test, { type ExecutionContext } from "ava";
-import { startVoters, startWithPrimary } from "../../server/primary/support.ts";
+import { startSteadyVoters, startWithPrimary } from "../../server/primary/support.ts";
 import { longTest } from "../../support/long.ts";
 import { startTestNode, type TestNode } from "../../support/nodes.ts";
 import { startRing } from "../../support/rings.ts";
@@ -18,5 +18,5 @@ export function testInModes(
   inMode(onOneNode, "on one node", startTestNode);
   inMode(longTest, "at a follower", async (t) => (await startWithPrimary(t, 2))[1]);
   inMode(longTest, "on a ring", async (t) => (await startRing(t, 3))[0]!);
-  inMode(longTest, "at a voter that follows", async (t) => (await startVoters(t)).nodes[1]);
+  inMode(longTest, "at a voter that follows", async (t) => (await startSteadyVoters(t))[1]);
 }

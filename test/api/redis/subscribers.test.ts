@@ -1,7 +1,7 @@
 /** PUBSUB NUMSUB and shard channels, across nodes. */
 import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
-import { startVoters, startWithPrimary } from "../../server/primary/support.ts";
+import { startSteadyVoters, startWithPrimary } from "../../server/primary/support.ts";
 import { longTestIf } from "../../support/long.ts";
 import { startCluster, until, type TestNode } from "../../support/nodes.ts";
 import { startRing } from "../../support/rings.ts";
@@ -22,7 +22,7 @@ const MODES: Readonly<Record<string, (t: ExecutionContext) => Promise<readonly T
   "in the default mode": (t) => startCluster(t, 2),
   "on a ring": (t) => startRing(t, 2),
   "with a primary": (t) => startWithPrimary(t, 2),
-  "with voters": async (t) => (await startVoters(t)).nodes,
+  "with voters": startSteadyVoters,
 };
 
 for (const [mode, start] of Object.entries(MODES))

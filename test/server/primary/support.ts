@@ -9,7 +9,9 @@ import { openProxy } from "../../support/proxy.ts";
 import { temporaryFolder, type Teardown } from "../../support/teardown.ts";
 
 /** No node takes over, or goes on alone, because the machine is busy. */
-export const PRIMARY = { primary: true, failoverMs: 30_000, timeoutMs: 60_000 } as const;
+const PATIENT = { failoverMs: 30_000, timeoutMs: 60_000 } as const;
+
+export const PRIMARY = { primary: true, ...PATIENT } as const;
 
 export async function primaryStatus({ url }: Pick<TestNode, "url">): Promise<PrimaryStatus> {
   return (await send(url, "GET", "/status")).json.primary as PrimaryStatus;
@@ -80,6 +82,11 @@ export async function startVoters(t: Teardown, count = 3, optionsOf: OptionsOf =
     silenceAll: () => proxies.forEach((proxy) => proxy.begin({ kind: "silent" })),
     heal: () => proxies.forEach((proxy) => proxy.end()),
   };
+}
+
+/** For tests without a failover. With the default timeouts, a primary gives up its role when the test's process is starved. */
+export async function startSteadyVoters(t: Teardown) {
+  return (await startVoters(t, 3, () => PATIENT)).nodes;
 }
 
 /** Waits until three voters count. Returns the nodes, the primary first. */
