@@ -1,6 +1,6 @@
 /**
  * What the full tier remembers between runs in one checkout: how long each part took, and which parts have not passed yet.
- * A part is a step, a file with a process of its own, or all quick files together.
+ * A part is a step, a file with a process of its own, or a group of quick files.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";

@@ -2,6 +2,7 @@
  * `npm test` runs the quick tier, and `npm run test:full` (--full) both tiers: test/README.md. Both end with "N passed, N failed", where
  * each ava test counts as one, and so does each other step.
  * `npm test -- PATH... [--FLAG...]` runs the test files of either tier whose path starts with a PATH, and passes the flags to ava.
+ * `npm test -- --gate PATH...` adds what `npm test` leaves to the gate: the files of heavy.txt, the linter and more seeds.
  * `npm run test:full -- --failed` runs the parts that have failed or not run since the last whole run began.
  * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails. Without it, only each step and file has a limit.
  */
@@ -18,34 +19,39 @@ import { ALONE, describe, grouped, LONGEST } from "./tiers.mjs";
 
 /** Tests mostly wait for their nodes. The upper limit leaves each test process a block of ports (test/support/ports.ts). */
 const CLUSTERS_MAX = Math.min(2 * availableParallelism(), 6);
-const FILES_MAX = 6;
+const PROGRESS_EVERY_MS = 20_000;
 const REASON_LINES = 60;
-/** For each child process: a step, a file of the full tier, or all quick files. */
+/** For each child process: a step, a file, or a group of quick files. */
 const STEP_MINUTES = 35;
 
 const words = process.argv.slice(2);
 const isFull = words.includes("--full");
 const isRerun = words.includes("--failed");
-const avaFlags = words.filter((word) => word.startsWith("-") && word !== "--full" && word !== "--failed");
+const isGate = words.includes("--gate");
+const avaFlags = words.filter((word) => word.startsWith("-") && !["--full", "--failed", "--gate"].includes(word));
 const paths = words.filter((word) => !word.startsWith("-"));
-const isQuickRun = !isFull && paths.length === 0;
+const isWhole = paths.length === 0;
+/** A long run shows its progress and its failures. A run of named files shows each test. */
+const isQuiet = isWhole || isGate;
 if (isRerun && !(isFull && hasBegun)) {
   console.error("--failed continues a run of the full tier in this checkout: begin one with npm run test:full");
   process.exit(2);
 }
-if (isFull && !isRerun && paths.length === 0) beginWholeRun();
+if (isFull && !isRerun && isWhole) beginWholeRun();
 
 // Node parses these certificates at every start, and the tests only talk to loopback. Installations need them.
 const { NODE_EXTRA_CA_CERTS: certificates, ...env } = process.env;
 env.INSTALL_CA_CERTS = certificates;
 env.SEED ??= String(isFull ? seedOfVersion() : 1);
-if (isQuickRun) Object.assign(env, { TEST_TIER: "quick", PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" });
+const QUICK = { TEST_TIER: "quick", PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" };
 env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");
 process.on("exit", () => rmSync(join(env.TEST_TIMES, ".."), { recursive: true }));
 console.log(`SEED=${env.SEED} replays the random cases of this run`);
 const total = { passed: 0, failed: 0, skipped: 0 };
 /** Printed again at the end, because the output is long and CI may keep only its end. */
 const failures = [];
+/** For the progress. The total counts a part's tests when it ends. */
+let testsSeen = 0;
 /** The name of each child process that is running. */
 const running = new Map();
 if (env.TEST_DEADLINE) setTimeout(abort, Math.max(0, env.TEST_DEADLINE * 1000 - Date.now()), "has reached its deadline").unref();
@@ -53,20 +59,17 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => a
 process.on("exit", () => [...running.keys()].forEach(killGroup));
 
 // A partial run leaves old bundles in place, because another run may be using them.
-if (paths.length === 0) for (const folder of ["scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
-const named = [...new Set((paths.length === 0 ? ["test/"] : paths).flatMap(testFilesAt))];
-const modules = await importsOf(named);
-const described = named.map((file) => describe(file, modules));
-const chosen = described.filter(({ file, isQuick }) => (isQuick || !isQuickRun) && isDue(isQuick ? "quick" : file));
-// Named files get a process each.
-const groups = paths.length > 0 ? chosen.map((one) => [one]) : grouped(chosen).filter((group) => group.length > 0);
-const bundles = await bundleTests(groups.map((group) => group.map(({ file }) => file)));
-const available = await withoutMissingTools(groups.map(([first], at) => ({ ...first, path: bundles[at] })));
-// A long file stops at its first failure, because each further one could cost another timeout.
-const runLong = (bundle) => runAva(bundle.file, [bundle], ["--fail-fast"]);
-for (const bundle of available) if (ALONE.test(bundle.file)) await runLong(bundle);
-const runSteps = isFull ? runFullSteps : runQuickSteps;
-await Promise.all([runBundles(available.filter(({ file }) => !ALONE.test(file))), paths.length === 0 && runSteps()]);
+if (isWhole) for (const folder of ["scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
+const named = isWhole ? [] : [...new Set(paths.flatMap(testFilesAt))];
+const files = isWhole || isGate ? testFilesAt("test/") : named;
+const modules = await importsOf(files);
+const described = files.map((file) => describe(file, modules));
+const due = [...namedParts(), ...(isWhole || isGate ? tierParts() : [])].filter(({ name }) => isDue(name));
+const bundles = await bundleTests(due.map(({ tests }) => tests.map(({ file }) => file)));
+const parts = await withoutMissingTools(due.map((part, at) => ({ ...part, bundle: bundles[at] })));
+if (isQuiet) setInterval(showProgress, PROGRESS_EVERY_MS).unref();
+for (const part of parts) if (ALONE.test(part.name)) await runAva(part);
+await Promise.all([runParts(parts.filter(({ name }) => !ALONE.test(name))), runSteps()]);
 
 console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
@@ -89,11 +92,31 @@ function testFilesAt(prefix) {
   process.exit(2);
 }
 
+/** Each named file gets a process, and runs its long tests too. */
+function namedParts() {
+  return described.filter(({ file }) => named.includes(file)).map((test) => ({ name: test.file, tests: [test] }));
+}
+
+function tierParts() {
+  const chosen = described.filter(({ isQuick, isHeavy }) => isFull || (isQuick && isHeavy === isGate));
+  const groups = grouped(chosen, isFull ? 10 : 4);
+  return groups.map((tests, at) => ({ name: tests.length > 1 ? `group ${at + 1}` : tests[0].file, tests, more: isFull ? {} : QUICK }));
+}
+
+async function runSteps() {
+  if (isGate) await runGateSteps();
+  else if (isWhole) await (isFull ? runFullSteps() : runQuickSteps());
+}
+
 async function runQuickSteps() {
   await step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]);
+  await step("layers", ["node_modules/oxlint/bin/oxlint", "-c", ".ci/layers.mjs", "lib", "cmd"]);
+  await simulate(1, { "": 3 });
+}
+
+async function runGateSteps() {
   // The lint rules need type information, so the linter also reports type errors, in the sources and the tests.
   await step("lint and types", ["node_modules/oxlint/bin/oxlint"]);
-  await step("layers", ["node_modules/oxlint/bin/oxlint", "-c", ".ci/layers.mjs", "lib", "cmd"]);
   await simulate(1, { "": 20, "--ring": 2, "--zones": 1, "--primary": 2, "--voters": 1 });
 }
 
@@ -129,50 +152,49 @@ function failed(name, output) {
   failures.push(`✘ ${name}`, ...reasons.map((line) => line.slice(0, 240)), ...lines.filter((line) => line.includes("✘")));
 }
 
-/** Quick files share one ava. Each other file gets its own. */
-async function runBundles(all) {
-  const quick = all.filter(({ isQuick }) => isQuick);
-  if (quick.length > 0) await runAva("quick", quick, [`--concurrency=${FILES_MAX}`]);
-  const queue = all.filter(({ isQuick }) => !isQuick);
-  const expectedSeconds = ({ file }) => secondsOf(file) ?? (LONGEST.test(file) ? 300 : 30);
-  queue.sort((a, b) => expectedSeconds(b) - expectedSeconds(a) || b.file.localeCompare(a.file));
+async function runParts(all) {
+  const expectedSeconds = ({ name, tests }) => secondsOf(name) ?? (tests.length > 1 ? 600 : LONGEST.test(name) ? 300 : 30);
+  const queue = all.toSorted((a, b) => expectedSeconds(b) - expectedSeconds(a) || b.name.localeCompare(a.name));
   const work = async () => {
-    while (queue.length > 0) await runLong(queue.shift());
+    while (queue.length > 0) await runAva(queue.shift());
   };
   await Promise.all(Array.from({ length: CLUSTERS_MAX }, work));
 }
 
-/** Installs the programs that the files need. Returns the bundles that have all of theirs. */
+/** Installs the programs that the files need. Returns the parts that have all of theirs. */
 async function withoutMissingTools(all) {
   const { needTool } = await import("../dist/scripts/test/torture/tools.js");
   const isFailure = env.CI === "true";
+  const toolsOf = ({ tests }) => tests.flatMap(({ tools }) => tools);
   let kept = all;
-  for (const tool of new Set(all.flatMap(({ tools }) => tools))) {
+  for (const tool of new Set(all.flatMap(toolsOf))) {
     try {
       needTool(tool);
     } catch (error) {
-      const lost = kept.filter(({ tools }) => tools.includes(tool));
-      for (const { file } of lost) {
-        if (isFailure) failed(`cannot run ${file}`, error.message);
-        else console.log(`- skipped ${file}: ${error.message}`);
+      const lost = kept.filter((part) => toolsOf(part).includes(tool));
+      for (const { name } of lost) {
+        if (isFailure) failed(`cannot run ${name}`, error.message);
+        else console.log(`- skipped ${name}: ${error.message}`);
       }
       total[isFailure ? "failed" : "skipped"] += lost.length;
-      kept = kept.filter((bundle) => !lost.includes(bundle));
+      kept = kept.filter((part) => !lost.includes(part));
     }
   }
   return kept;
 }
 
 /** Adds the results to the total. */
-async function runAva(name, some, flags) {
+async function runAva({ name, tests, bundle, more }) {
+  // A long file stops at its first failure, because each further one could cost another timeout.
+  const flags = tests[0].isQuick ? [] : ["--fail-fast"];
   const ava = ["node_modules/ava/entrypoints/cli.mjs", "--config=.ci/ava.config.js", ...flags, ...avaFlags];
-  const { code, output } = await node(name, [...ava, ...some.map(({ path }) => path)]);
+  const { code, output } = await node(name, [...ava, bundle], more);
   // With --match, some of the named files may have no such test.
-  if (output.includes("find any matching tests") && named.length > some.length) return;
+  if (output.includes("find any matching tests") && due.length > 1) return;
   const lines = stripVTControlCharacters(output).split("\n");
   const sum = (pattern) => lines.reduce((count, line) => count + Number(pattern.exec(line)?.[1] ?? 0), 0);
   // After a failure ava does not print how many tests passed.
-  total.passed += sum(/^ *(\d+) tests? passed *$/) || lines.filter((line) => /^ {2}[✔√] /u.test(line)).length;
+  total.passed += sum(/^ *(\d+) tests? passed *$/) || lines.filter(isPassedTest).length;
   total.skipped += sum(/^ *(\d+) tests? skipped *$/);
   if (code === 0) return;
   total.failed += Math.max(1, sum(/^ *(\d+) (?:(?:tests?|hooks?) failed|uncaught exceptions?|unhandled rejections?) *$/));
@@ -183,6 +205,15 @@ async function runAva(name, some, flags) {
 function fileTimes() {
   const rows = readFileSync(env.TEST_TIMES, { encoding: "utf8", flag: "a+" }).split("\n").filter(Boolean);
   return [...new Map(rows.map((row) => JSON.parse(row)))].map(([file, times]) => ({ file, ...times }));
+}
+
+function showProgress() {
+  const names = [...running.values()].map(shortName).join(", ");
+  console.log(`${Math.round(process.uptime())} s: ${testsSeen} tests have passed, and ${total.failed} failed; running ${names}`);
+}
+
+function shortName(name) {
+  return name.replace(/^test\/|\.test\.ts$/g, "");
 }
 
 function summary() {
@@ -205,18 +236,20 @@ function abort(why) {
   process.stdout.write(`${summary()}\n`, () => process.exit(1));
 }
 
-/** Prints the output as it comes, each line after the name. */
-async function node(name, args) {
+/** Prints the output as it comes, each line after the name. A quiet run prints it only after a failure, without the passed tests. */
+async function node(name, args, more = {}) {
   const startedMs = performance.now();
   // In its own process group, so that the nodes that it starts end with it.
-  const child = spawn(process.execPath, args, { env, stdio: ["ignore", "pipe", "pipe"], detached: true });
+  const child = spawn(process.execPath, args, { env: { ...env, ...more }, stdio: ["ignore", "pipe", "pipe"], detached: true });
   running.set(child, name);
   let output = "";
+  const show = (line) => line.trim() !== "" && console.log(`[${shortName(name)}] ${line}`);
   const print = (line) => {
     // A failure's stack has one of these for each earlier test of its process.
     if (/^ +at .*node_modules\/ava\//.test(line)) return;
     output += `${line}\n`;
-    if (line.trim() !== "") console.log(`[${name.replace(/^test\/|\.test\.ts$/g, "")}] ${line}`);
+    if (isPassedTest(line)) testsSeen++;
+    if (!isQuiet || line.includes("✘")) show(line);
   };
   for (const input of [child.stdout, child.stderr]) createInterface({ input }).on("line", print);
   const timer = setTimeout(() => {
@@ -228,10 +261,14 @@ async function node(name, args) {
   clearTimeout(timer);
   running.delete(child);
   const seconds = (performance.now() - startedMs) / 1000;
-  print(`ended after ${Math.round(seconds)} s`);
-  const isWholePart = avaFlags.length === 0 && (name !== "quick" || paths.length === 0);
-  if (isFull && isWholePart) noteResult(name, code === 0, seconds);
+  if (isQuiet && code !== 0) for (const line of output.split("\n")) if (!isPassedTest(line)) show(line);
+  if (isFull || code !== 0) show(`ended after ${Math.round(seconds)} s`);
+  if (isFull && avaFlags.length === 0) noteResult(name, code === 0, seconds);
   return { code: code ?? signal, output };
+}
+
+function isPassedTest(line) {
+  return /^ {2}[✔√] /u.test(stripVTControlCharacters(line));
 }
 
 function killGroup({ pid }) {
