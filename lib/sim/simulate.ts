@@ -96,8 +96,12 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   await drain();
   await run(world, plan.endMs);
   faults.heal();
-  const rounds = world.failure === undefined ? await converge(world, [...machines.values()], checkSliding, checkPrimary) : 0;
+  const rounds = world.failure === undefined ? await converge(world, [...machines.values()], checkSliding) : 0;
+  // Only a primary that serves may remove a value. If there is none yet, `idle` waits for one.
+  const maySweep = checkPrimary === undefined || world.passes(checkPrimary);
+  await awaitSweep(world, maySweep ? [...machines.values()] : []);
   await idle(world, [...machines.values()], checkPrimary);
+  if (!maySweep) await awaitSweep(world, [...machines.values()]);
   // A copy, because a run that fails can leave a node starting, which logs more lines later.
   return { failure: world.failure, coverage: world.coverage, rounds, transcript: [...(world.transcript ?? [])] };
 }
@@ -123,7 +127,7 @@ export async function run(world: World, untilMs: number): Promise<void> {
 }
 
 /** Returns the number of rounds until convergence. */
-async function converge(world: World, machines: readonly Machine[], checkSliding?: () => void, checkPrimary?: () => void): Promise<number> {
+async function converge(world: World, machines: readonly Machine[], checkSliding: (() => void) | undefined): Promise<number> {
   const healedMs = world.events.nowMs;
   const isRing = world.plan.ring !== undefined;
   const whyDifferent = () => (isRing ? whyUnsettled(world, machines) : areEqual(machines) ? undefined : "the nodes still differ");
@@ -142,10 +146,6 @@ async function converge(world: World, machines: readonly Machine[], checkSliding
       if (hasStreamRecords(world.plan)) checkStreamRecords(world, machines);
       checkSliding?.();
       checkPeers(world, machines);
-      // Only a primary that serves may remove a value. `idle` checks that there is one in the end.
-      const maySweep = checkPrimary === undefined || world.passes(checkPrimary);
-      await run(world, world.events.nowMs + NEXT_SWEEP_MS);
-      if (maySweep) for (const machine of machines) checkSwept(world, machine);
       return rounds;
     }
     if (rounds > (isRing || hasSlowPages(world.plan) ? RING_ROUNDS_MAX : ROUNDS_MAX)) break;
@@ -155,6 +155,11 @@ async function converge(world: World, machines: readonly Machine[], checkSliding
     `${whyDifferent() ?? "a disk is still damaged"} ${rounds} rounds after the last fault and the last write`,
   );
   return rounds;
+}
+
+async function awaitSweep(world: World, checked: readonly Machine[]): Promise<void> {
+  await run(world, world.events.nowMs + NEXT_SWEEP_MS);
+  if (world.failure === undefined) for (const machine of checked) checkSwept(world, machine);
 }
 
 /** With pages of one byte, every entry is deferred as large. Each page then scans the rest, which takes seconds in such small, slow steps. */

@@ -205,7 +205,7 @@ longTest("a voter that has joined an empty cluster is not ready after a restart 
   t.true(...someOf(transcript, (line) => line.includes("n5 runs, with 6 values")));
 });
 
-longTest("expired values stay while the voters begin their history, and nobody serves", async (t) => {
+longTest("expired values stay while the voters begin their history, and go once a primary serves", async (t) => {
   t.is((await simulate(generatePlan(1_798_915_538_214, { primary: "voters" }))).failure, undefined);
 });
 
