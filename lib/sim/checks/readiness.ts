@@ -27,6 +27,10 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
     completeness.causesOf("ready", "no").length > 0 && (ring !== undefined || completeness.causesOf("backup", "refused").length > 0);
   const { ledger, coverage, losses } = world;
   const earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
+  const startedMs = world.events.nowMs;
+  // The operator has told this process to serve what it has. A process that starts later must wait for the holders again.
+  const isDeclaredLost = ({ key }: WriteRecord): boolean =>
+    ring !== undefined && (world.moves.declaredLostMs.get(ring.stores.partitionOf(key)) ?? -Infinity) >= startedMs;
   const firstCopy = ring === undefined ? watchFirstCopy(world, name, replica) : undefined;
   let hasWaited = false;
   let isChecked = false;
@@ -53,7 +57,8 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
     isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
     if (isChecked && hasWaited) coverage.count("ready-after-filling");
     const contexts = Array.from(replica.placement.copies, ({ store }) => store.context);
-    const lacking = share.find(({ dot }) => !contexts.some((context) => context.hasCounter(dot.incarnation, dot.counter)));
+    const isHeld = ({ dot }: WriteRecord): boolean => contexts.some((context) => context.hasCounter(dot.incarnation, dot.counter));
+    const lacking = share.find((record) => !isHeld(record) && !isDeclaredLost(record));
     if (lacking !== undefined) world.fail("ready-too-soon", `${name} is ready without ${ledger.label(lacking.dot)} of ${lacking.key}`);
   };
   return {
@@ -82,14 +87,12 @@ function isFilled({ disks, plan: { ring } }: World, name: string, { key }: Write
 }
 
 /** Whether the value belongs to the node's share, and the node sees a copy that it must wait for. */
-function isOwed({ disks, lastLossMs, moves }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
+function isOwed({ disks, lastLossMs }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
   const ring = ringOf(replica);
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
   // A new disk at the source's address has none of the data that the node had waited for.
   const mayBeSource = ({ address }: ClusterMember) => wasFilling && (lastLossMs === -Infinity || !disks.get(machineAt(address))?.mark);
   if (ring === undefined) return sources.some((peer) => hasMore(peer, mayBeSource(peer) ? 0 : replica.store.count));
-  // The operator has told the holders to serve what they have.
-  if (moves.declaredLost.has(ring.stores.partitionOf(key))) return false;
   // A wiped first node may found a second ring (founding.ts), whose members cannot know the values of the first.
   const isOffered = sources.some(({ address }) => disks.get(machineAt(address))?.knows(dot));
   return isOffered && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;

@@ -46,8 +46,8 @@ export class MoveChecks {
   readonly #renewed = new Map<string, string>();
   /** The numbers of copies that the operator has asked for. */
   readonly askedCopies = new Set<number>();
-  /** The partitions that the operator has declared lost. */
-  readonly declaredLost = new Set<Partition>();
+  /** When the operator last declared each partition lost. That excuses only the copies that were being filled at that time. */
+  readonly declaredLostMs = new Map<Partition, number>();
   readonly #world: WorldView & { readonly plan: Plan };
   readonly #byMark = new Map<string, Frozen>();
   /** By node and partition. */
@@ -147,7 +147,7 @@ export class MoveChecks {
   #checkFilled(node: string, partition: Partition, context: Context): void {
     const { sinceMs, sources } = this.#filling.get(`${node} ${partition}`)!;
     this.#filling.delete(`${node} ${partition}`);
-    const isWaived = this.#world.lastLossMs >= sinceMs || this.declaredLost.has(partition);
+    const isWaived = this.#world.lastLossMs >= sinceMs || (this.declaredLostMs.get(partition) ?? -Infinity) >= sinceMs;
     if (!isWaived && !sources.some((source) => context.covers(source)))
       this.#fail("ready-too-soon", node, partition, "it counts as complete, and lacks writes of every complete copy");
     this.#addSource(node, partition, context);
