@@ -71,10 +71,11 @@ function withCarts(star: Plan, prng: Prng, noise: readonly PlannedFault[]): Plan
     if (clones.includes(name)) return 1_000 * AT.cloned + 1;
     return origin === "newcomer" && name === third ? 1_000 * (AT.creatorBack + 5) : 0;
   };
+  // The hub notices an early cut before the leap, so its contact is older than the carts. Older clones need that time to separate.
+  const leavesEarly = origin !== "older-clone" && new Prng(`shops cut ${star.seed}`).chance(0.5);
   const faults: PlannedFault[] = [
     ...clones.map((clone) => restart(clone, AT.cloned, origin === "clone" ? "twin" : "older-twin", creator)),
-    // A hub that notices this before the leap has a contact older than the carts. Older clones need that time to separate.
-    offline(extender, origin === "older-clone" ? AT.apart : AT.apart - 18, AT.handedOn),
+    offline(extender, leavesEarly ? AT.apart - 18 : AT.apart, AT.handedOn),
     { kind: "leap", atMs: 1_000 * (AT.apart + 5), byMs: 10 * MINUTE_MS },
     offline(creator, AT.handedOn, AT.creatorBack),
     // A third shop that stays online would learn the extender's contacts from the hub.
