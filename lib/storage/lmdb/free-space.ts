@@ -19,6 +19,9 @@ const MARGIN_PAGES = 256;
 /** Stays free on the disk when a batch relies on free pages, because the estimate may be slightly low. */
 const FLOOR_PAGES = 64;
 
+/** LMDB copies a page on each level of its tree before it stores a value, and may take each from the middle of a free run. */
+const SPLIT_RUNS = 4;
+
 /** How long a reading of the free space stays valid. */
 const POLL_EVERY_MS = 50;
 /** The most that is admitted on one reading. If another program has filled the disk since, the ballast must hold it. */
@@ -114,10 +117,10 @@ function fitsWithFreePages(file: string, free: number, { changes, valueBytes, la
   if (pages === undefined) return false;
   const { pageBytes, runs } = pages;
   let onDisk = Math.max(0, Math.floor(free / pageBytes) - FLOOR_PAGES);
-  const left = [...runs].sort((a, b) => a - b);
+  const left = afterSplits(runs);
   for (const bytes of [...large].sort((a, b) => b - a)) {
     const needed = Math.ceil((HEADER_BYTES + bytes) / pageBytes);
-    // LMDB takes the smallest run that fits. Rarely it has split that run for another page of the batch, and the file grows instead.
+    // LMDB takes the smallest run that fits.
     const at = left.findIndex((run) => run >= needed);
     if (at === -1) onDisk -= needed;
     else left[at]! -= needed;
@@ -128,4 +131,11 @@ function fitsWithFreePages(file: string, free: number, { changes, valueBytes, la
   const used = pages.pages - runs.reduce((sum, run) => sum + run, 0);
   const others = Math.ceil((2 * Math.max(0, valueBytes - largeBytes)) / pageBytes);
   return onDisk + inFile >= (isReserve ? changes : Math.min(changes, used)) + others;
+}
+
+/** The runs that a large value can rely on, smallest first. Each of the largest counts as three pieces, as if it had been split twice. */
+function afterSplits(runs: readonly number[]): number[] {
+  const sorted = runs.toSorted((a, b) => b - a);
+  const pieces = sorted.slice(0, SPLIT_RUNS).flatMap((run) => [0, 1, 2].map((piece) => Math.floor((run + piece) / 3)));
+  return [...pieces, ...sorted.slice(SPLIT_RUNS)].sort((a, b) => a - b);
 }
