@@ -256,25 +256,35 @@ export class Machine implements Receiver {
 
   /** Changes the data directory of a node that is down. */
   alter(fate: DiskFate, other: Machine | undefined): void {
-    if (fate === "restored") return this.#restore();
-    if (fate === "older-twin") return this.#copyOlder(other);
-    if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
-    if (!this.#world.mayLoseData(this.name)) return;
-    // The manual says to delete the record of a folder that was rolled back.
-    if (fate === "empty" || fate === "copy") this.voterRecord &&= blankRecord([]);
-    if (fate === "empty" || fate === "twin") for (const id of [this.id, other?.id].slice(0, fate === "twin" ? 2 : 1)) this.#mayGo(id);
-    if (fate === "empty") this.disk.empty();
-    if (fate === "empty") this.#backedUp = undefined;
-    if (fate === "empty" || fate === "twin" || fate === "copy") this.disk.mark = fate === "twin" ? other!.disk.mark : undefined;
-    if (fate === "empty" || fate === "twin") this.clock.forget(other?.clock);
-    if (fate === "twin") this.disk.copyFrom(other!.disk);
-    if (fate === "empty" || fate === "twin") [this.id, this.remembered] = fate === "twin" ? [other!.id, other!.remembered] : [];
-    if (fate === "twin") this.original = { disk: other!.disk, id: this.id };
-    if (fate === "copy") this.disk.restoreCopy();
-    if (fate === "broken-record" && !(this.voterRecord?.list.hasOneHistory === true && this.disk.loseLastBatch())) return;
-    this.#hasBrokenRecord ||= fate === "broken-record";
-    if (fate === "flipped-bits" && this.flipBits(this.#prng.between(1, 5)) === 0) return;
-    if (fate === "lost-entries" && this.disk.loseEntries(() => this.#prng.chance(0.4)) === 0) return;
+    switch (fate) {
+      case "kept":
+        return;
+      case "empty":
+        return this.#loseData(fate, () => this.#empty(other));
+      case "copy":
+        return this.disk.hasCopy ? this.#loseData(fate, () => this.#rollBack()) : undefined;
+      case "twin":
+        return other && this.#loseData(fate, () => this.#copyFrom(other));
+      case "broken-record":
+        return this.#loseData(fate, () => this.#breakLastRecord());
+      case "flipped-bits":
+        return this.#loseData(fate, () => this.flipBits(this.#prng.between(1, 5)) > 0);
+      case "lost-entries":
+        return this.#loseData(fate, () => this.disk.loseEntries(() => this.#prng.chance(0.4)) > 0);
+      case "restored":
+        this.alter("empty", undefined);
+        this.alter("copy", undefined);
+        this.#backedUp = this.#inCopy;
+        return;
+      case "older-twin":
+        this.alter("twin", other);
+        this.remembered &&= { ...this.remembered, name: undefined };
+    }
+  }
+
+  /** `change` returns whether it has changed the directory. */
+  #loseData(fate: DiskFate, change: () => boolean): void {
+    if (!this.#world.mayLoseData(this.name) || !change()) return;
     // A loss during a rebuild can leave no rows at all, which is the same as an empty directory.
     this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
     this.#world.coverage.count(`restart-${fate}`);
@@ -282,15 +292,39 @@ export class Machine implements Receiver {
     this.#world.log(() => `the folder of ${this.name} is ${fate === "copy" ? "the old copy" : fate} now`);
   }
 
-  #restore(): void {
-    this.alter("empty", undefined);
-    this.alter("copy", undefined);
-    this.#backedUp = this.#inCopy;
+  #empty(other: Machine | undefined): true {
+    this.#mayGo(this.id);
+    this.disk.empty();
+    this.clock.forget(other?.clock);
+    this.voterRecord &&= blankRecord([]);
+    this.id = this.remembered = this.#backedUp = this.disk.mark = undefined;
+    return true;
   }
 
-  #copyOlder(other: Machine | undefined): void {
-    this.alter("twin", other);
-    this.remembered &&= { ...this.remembered, name: undefined };
+  #rollBack(): true {
+    // The manual says to delete the record of a folder that was rolled back.
+    this.voterRecord &&= blankRecord([]);
+    this.disk.mark = undefined;
+    this.disk.restoreCopy();
+    return true;
+  }
+
+  #copyFrom({ id, disk, clock, remembered }: Machine): true {
+    this.#mayGo(this.id);
+    this.#mayGo(id);
+    this.disk.mark = disk.mark;
+    this.clock.forget(clock);
+    this.disk.copyFrom(disk);
+    this.id = id;
+    this.remembered = remembered;
+    this.original = { disk, id };
+    return true;
+  }
+
+  #breakLastRecord(): boolean {
+    const isBroken = this.voterRecord?.list.hasOneHistory === true && this.disk.loseLastBatch();
+    this.#hasBrokenRecord ||= isBroken;
+    return isBroken;
   }
 
   flipBits(records: number | readonly string[]): number {
