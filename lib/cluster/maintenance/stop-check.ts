@@ -48,11 +48,12 @@ export interface StopQuestion {
 export class StopCheck {
   readonly #node: Pick<Node, "replica" | "primary" | "tick" | "operate">;
   readonly #clock: Clock;
-  /** The holders' processes when the proof began. */
-  #witnesses = new Map<ClusterMember, string>();
-  /** A follower's first intact point since the proof began, and the end of its own log at that time. */
+  /** Each holder's instance when the proof began. */
+  #instances = new Map<ClusterMember, string>();
+  /** On a follower: the point (core/history/history.ts) that the peers must reach, and the position of its own log that this proves. */
   #followed: { readonly point: Point; readonly position: number } | undefined;
   #askedMs = -Infinity;
+  /** The last verdict was final. */
   #isFinished = false;
 
   constructor(node: Pick<Node, "replica" | "primary" | "tick" | "operate">, clock: Clock) {
@@ -61,13 +62,13 @@ export class StopCheck {
   }
 
   ask(): StopQuestion {
-    return this.#ask(this.#isFinished ? -Infinity : RESUME_MS);
+    return this.#ask({ resumes: !this.#isFinished, withinMs: RESUME_MS });
   }
 
   /** From now on the peers do not count this node, so two nodes that stop together cannot rely on each other. */
   askBeforeStop(): StopQuestion {
     this.#node.replica.isStopping = true;
-    return this.#ask(STOP_RESUME_MS);
+    return this.#ask({ resumes: true, withinMs: STOP_RESUME_MS });
   }
 
   /** Undefined if the peer's copy counts. A node that has no disk itself may rely on another one without. */
@@ -80,9 +81,10 @@ export class StopCheck {
     return [...this.#node.replica.placement.copies];
   }
 
-  #ask(resumeMs: number): StopQuestion {
+  #ask({ resumes, withinMs }: { resumes: boolean; withinMs: number }): StopQuestion {
     const askedMs = this.#clock.now().monotonicMs;
-    this.#requestProof(askedMs - this.#askedMs > resumeMs);
+    if (!resumes || askedMs - this.#askedMs > withinMs) this.#beginProof();
+    this.#hurry();
     this.#askedMs = askedMs;
     this.#isFinished = false;
     const positions = new Map(this.#copies.map((copy) => [copy, copy.pusher.position]));
@@ -94,21 +96,25 @@ export class StopCheck {
     };
   }
 
-  #requestProof(startsOver: boolean): void {
-    if (startsOver) this.#witnesses = new Map(this.#copies.flatMap(holdersOf).map((peer) => [peer, peer.instance]));
-    if (startsOver) this.#followed = undefined;
+  #beginProof(): void {
+    this.#instances = new Map(this.#copies.flatMap(holdersOf).map((peer) => [peer, peer.instance]));
+    this.#followed = undefined;
     for (const { pusher, senders } of this.#copies) {
-      if (startsOver) senders.clear();
+      senders.clear();
       // A primary opened the gaps when it took over, and has pushed everything since. New ones would hold up its replies.
-      if (startsOver && this.#node.primary?.route !== "here") pusher.requireRepair();
-      pusher.hurry(Infinity, this.#clock.now());
+      if (this.#node.primary?.route !== "here") pusher.requireRepair();
     }
+  }
+
+  /** Asks all peers for their receipts now. */
+  #hurry(): void {
+    for (const { pusher } of this.#copies) pusher.hurry(Infinity, this.#clock.now());
     this.#node.tick();
   }
 
   /** What a node has sent since the proof began is safe only as long as that node has it. */
   #hasLostSource(present: ReadonlySet<ClusterMember>): boolean {
-    if ([...this.#witnesses].some(([peer, instance]) => !present.has(peer) || peer.instance !== instance)) return true;
+    if ([...this.#instances].some(([peer, instance]) => !present.has(peer) || peer.instance !== instance)) return true;
     const members = this.#node.replica.membership.members();
     const senders = this.#copies.flatMap((copy) => [...copy.senders]);
     return senders.some(([peer, instance]) => peer?.isUp !== true || peer.instance !== instance || !members.includes(peer));
@@ -116,6 +122,7 @@ export class StopCheck {
 
   /** The position of this node's log that the peer is known to hold. */
   #heldBy(peer: ClusterMember, { store: { history }, pusher }: Copy): number {
+    // A follower uses its first intact point under each primary, so that later writes do not hold up the proof.
     const point = history?.isLeading === false && !history.isTorn ? history.point : undefined;
     if (point !== undefined && !isUnder(this.#followed?.point, point)) this.#followed = { point, position: pusher.position };
     const followed = this.#followed;
@@ -125,26 +132,32 @@ export class StopCheck {
 
   #judge(askedMs: number, positionOf: (copy: Copy) => number): StopVerdict {
     const present = new Set(this.#copies.flatMap(holdersOf));
-    if (this.#hasLostSource(present)) this.#requestProof(true);
+    if (this.#hasLostSource(present)) {
+      this.#beginProof();
+      this.#hurry();
+    }
     const { primary } = this.#node;
+    // A primary counts only the peers that follow it.
     const followers = primary?.route === "here" ? primary.status().reached : undefined;
     const reasons = new Set<string>();
     const silent = new Set([...present].filter(({ answeredPingMs }) => answeredPingMs < askedMs));
-    const lags = (copy: Copy, peer: ClusterMember): boolean =>
-      this.#heldBy(peer, copy) < positionOf(copy) || followers?.every(({ address }) => address !== peer.address) === true;
+    const follows = (peer: ClusterMember): boolean => followers?.some(({ address }) => address === peer.address) ?? true;
+    const hasConfirmed = (peer: ClusterMember, copy: Copy): boolean =>
+      !silent.has(peer) && this.#heldBy(peer, copy) >= positionOf(copy) && follows(peer);
     let isPending = false;
     for (const copy of this.#copies) {
       const holders = holdersOf(copy);
       const fit = holders.filter((peer) => this.whyUnfit(peer) === undefined);
-      const missing = fit.filter((peer) => silent.has(peer) || lags(copy, peer));
+      const missing = fit.filter((peer) => !hasConfirmed(peer, copy));
       if (holders.length === 0) reasons.add("no other node that is up has a copy of its data");
       if (fit.length === 0) for (const peer of holders) reasons.add(this.whyUnfit(peer)!);
       for (const { name, address } of missing)
         reasons.add(`${name || address} has not confirmed yet that it holds all of this node's data`);
+      // An unfit holder may report in its next pong that it is fit again.
       isPending ||= fit.length === 0 ? holders.some((peer) => silent.has(peer)) : missing.length > 0;
     }
-    const peers = [...silent].flatMap(({ address, ping }) => (ping === undefined ? address : []));
-    if (peers.length > 0) this.#node.operate({ type: "ping", peers });
+    const unpinged = [...silent].filter(({ ping }) => ping === undefined);
+    if (unpinged.length > 0) this.#node.operate({ type: "ping", peers: unpinged.map(({ address }) => address) });
     this.#isFinished = !isPending;
     return { reasons: [...reasons], isPending };
   }
