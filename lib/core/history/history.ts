@@ -1,8 +1,9 @@
 /**
  * Where a voter's copy stands in the history of the primaries, and the way back to that point (lib/cluster/primary/VOTERS.md).
  *
- * A copy is intact while its digests equal those of its point, and otherwise torn: a cut push or a repair has brought a part of a later
- * state. The batch that leaves it torn also stores the old entries and the old context, so that it can always undo.
+ * A point names one state of a primary: its term, a position in its log, and the digest of its data there. A copy is intact while its
+ * digest equals that of its point. Otherwise it is torn: an interrupted push or a repair has brought a part of a later state. The batch
+ * that leaves it torn also stores the old entries, as undo rows, and the old context, so that the copy can always return to its point.
  *
  *     without-point ──take──► following ◄──stopLeading── leading
  *           │  ▲                 │  └────────lead (intact)──►▲
@@ -55,14 +56,14 @@ type Standing =
   /** Each state between two writes is a point. */
   | { readonly is: "leading"; readonly end: () => Pick<Point, "term" | "id" | "position"> };
 
-/** The void undo rows that one call removes: a few milliseconds. Each row counts as its value and 4 kB more. */
+/** The obsolete undo rows that one sweep removes: a few milliseconds. Each row counts as its value and 4 kB more. */
 const SWEEP_BYTES = 4 * 1024 * 1024;
 const ROW_BYTES = 4_096;
 
 /** A row is read with its value, which may have a megabyte. */
 const SWEEP_PAGE_ROWS = 32;
 
-/** What an opener stores if the last record of the WAL is broken. A voter that does not count must catch up anyway. */
+/** The row to store if the WAL ends in a broken record (see `doubt`). A voter that is not admitted needs none: it must catch up anyway. */
 export function doubtRowsFor({ term, primary, list, admittedAs }: VoterRecord): StorageChange[] {
   if (list.hasOneHistory !== true || admittedAs === undefined) return [];
   const writer = new ByteWriter(16);
@@ -84,10 +85,10 @@ export class History {
   #doubt: Office | undefined;
   /** The entries that the open batch has changed, as they were before it. */
   readonly #old = new Map<EntryKey, Siblings | Uint8Array>();
-  /** Where the sweep goes on; undefined if there are no undo rows. From the start, it would pass all rows that it has removed. */
+  /** Where the sweep continues, so that it need not skip the rows that it has removed. Undefined if there are no undo rows. */
   #sweepFrom: string | undefined = UNDO;
   /** The keys with an undo row for this point, which saves a read for each other key. Unknown for a copy that was opened torn. */
-  #saved: NewKeys | "none" | "unknown" = "unknown";
+  #undoKeys: NewKeys | "none" | "unknown" = "unknown";
   #undoSize: UndoSize | undefined;
 
   /** `touch` makes the store write a batch. */
@@ -98,7 +99,7 @@ export class History {
     this.#pointContext = new PointContext(overlay);
     this.#changedWriters = store.context.trackChanges();
     this.#standing = this.#load();
-    if (!this.isTorn) this.#saved = "none";
+    if (!this.isTorn) this.#undoKeys = "none";
     const doubt = valueAt(overlay, DOUBT);
     // The scrub removes a damaged row.
     if (doubt === "damaged") this.#standing = { is: "without-point" };
@@ -110,7 +111,7 @@ export class History {
     return this.#store.lineage.id;
   }
 
-  /** The copy may have confirmed more than its point, under this claim or an earlier one. */
+  /** Set if a broken WAL record may have held writes that this copy had confirmed, to this primary or an earlier one. */
   get doubt(): Office | undefined {
     return this.#doubt;
   }
@@ -158,21 +159,21 @@ export class History {
   beginAnew(random: Random): void {
     this.#store.stamps.continueAfter(this.point?.stampMs ?? 0);
     this.#store.lineage.descend(random);
-    this.#stand({ is: "without-point" });
+    this.#setStanding({ is: "without-point" });
   }
 
-  /** `end`: the claim, and the current end of its log. */
+  /** `end` returns this primary's term and id, and the current end of its log. */
   lead(end: () => Pick<Point, "term" | "id" | "position">): void {
     invariant(!this.isTorn, "a torn copy never leads");
     invariant(!this.isLeading, "a copy leads under one claim at a time");
     this.#store.stamps.continueAfter(this.point?.stampMs ?? 0);
-    this.#stand({ is: "leading", end });
+    this.#setStanding({ is: "leading", end });
     if (this.#doubt !== undefined) this.endDoubt();
   }
 
   /** The last state that it has had as the primary stays its point. */
   stopLeading(): void {
-    if (this.isLeading) this.#standAt(known(this.point, "a copy that leads has a point"));
+    if (this.isLeading) this.#followAt(known(this.point, "a copy that leads has a point"));
   }
 
   /** Takes the primary's point if it is later than this copy's, and the copy equals it. */
@@ -180,8 +181,8 @@ export class History {
     invariant(!this.isLeading, "a copy that leads takes no point");
     if (comparePoints(point, this.point) <= 0 || !this.#equals(point)) return;
     this.#store.lineage.join(point.history);
-    this.#standAt(point);
-    this.#dropMarks(point);
+    this.#followAt(point);
+    this.#clearQuarantine(point);
   }
 
   /** After damage the copy may lack what it has confirmed. That is a loss, which suspends the voter. */
@@ -191,7 +192,7 @@ export class History {
   }
 
   forgetPoint(): void {
-    this.#stand({ is: "without-point" });
+    this.#setStanding({ is: "without-point" });
     this.endDoubt();
   }
 
@@ -200,7 +201,7 @@ export class History {
     if (this.#standing.is === "following" && !this.#old.has(key)) this.#old.set(key, old);
   }
 
-  /** The store calls this at the end of each batch. */
+  /** Call at the end of each batch. The row has the point, and for a torn copy also its current digest and the point's context. */
   writeRows(): void {
     const standing = this.#standing;
     const { point } = this;
@@ -209,9 +210,9 @@ export class History {
     if (standing.is === "following" && this.isTorn) {
       writer.fixedChars(this.#digest);
       this.#pointContext.write(writer, standing.context);
-      this.#saveOld(standing.point);
+      this.#saveUndoRows(standing.point);
     } else if (standing.is !== "following" || PointContext.fitsInRow(standing.context)) this.#pointContext.clear();
-    // A copy can return to its point without taking it again, and what it had in between is no way back.
+    // A copy can become intact without taking a point. The old values of such a batch are not those of its point.
     this.#old.clear();
     this.#overlay.set(POINT, point && writer.view());
     this.#store.lineage.repairRow();
@@ -225,14 +226,12 @@ export class History {
     const standing = this.#standing;
     invariant(standing.is === "following", "only a follower with a point undoes");
     const { point, context } = standing;
-    this.#saveOld(point);
+    this.#saveUndoRows(point);
     const { rows, damaged, next } = readPastDamage(this.#overlay, UNDO, prefixEnd(UNDO), limit);
-    const entries = rows.flatMap(({ key, value }) =>
-      isFor(point, value) ? { key: key.slice(UNDO.length), siblings: siblingsIn(Buffer.from(value.subarray(DIGEST_BYTES))) } : [],
-    );
+    const entries = rows.filter(({ value }) => isUndoRowOf(point, value)).map(decodeUndoRow);
     const restored = entries.map(({ key, siblings }) => this.#store.restore(key, siblings));
     this.#old.clear();
-    this.#remove(rows, damaged);
+    this.#removeUndoRows(rows, damaged);
     // Left in the context, the later values would count as deleted.
     this.#store.forgetDots(Context.of(restored.flatMap(({ before }) => dotsOf(before))).minus(context));
     if (next === undefined) this.#endUndo(point, context);
@@ -249,7 +248,7 @@ export class History {
     if (this.#sweepFrom === undefined || this.isTorn) return false;
     for (let bytes = 0; this.#sweepFrom !== undefined && bytes < SWEEP_BYTES;) {
       const { rows, damaged, next } = readPastDamage(this.#overlay, this.#sweepFrom, prefixEnd(UNDO), SWEEP_PAGE_ROWS);
-      this.#remove(rows, damaged);
+      this.#removeUndoRows(rows, damaged);
       this.#sweepFrom = next;
       bytes += rows.reduce((sum, { value }) => sum + ROW_BYTES + value.length, ROW_BYTES);
     }
@@ -262,21 +261,20 @@ export class History {
     if (!point.digest.startsWith(store.summary().dotRoot)) return this.dropPoint();
     store.forgetDots(store.context.minus(context));
     store.joinContext(context);
-    this.#dropMarks(point);
+    this.#clearQuarantine(point);
   }
 
-  /** A copy that equals a sound primary has lost nothing. */
-  #dropMarks({ lostKeys }: Point): void {
+  /** Clears the quarantine of damaged keys: a copy that equals an undamaged primary has lost nothing. */
+  #clearQuarantine({ lostKeys }: Point): void {
     const { quarantine } = this.#store;
     if (lostKeys === 0 && quarantine.size > 0) for (const key of quarantine.marks(Infinity)?.keys() ?? []) quarantine.giveUp(key);
   }
 
-  /** An undo row begins with the digest of its point, so a new point voids all rows at once. */
-  #saveOld(point: Point): void {
+  /** Keeps a row that exists, because only a key's first change since the point has seen the point's value. */
+  #saveUndoRows(point: Point): void {
     for (const [key, old] of this.#old) {
-      if (!this.#isFirstSave(key) && isFor(point, valueAt(this.#overlay, UNDO + key))) continue;
-      const record = old instanceof Uint8Array ? old : old.length === 0 ? NO_RECORD : encodeSiblings(old);
-      const row = Buffer.concat([bytesOfChars(point.digest), record]);
+      if (!this.#isFirstSave(key) && isUndoRowOf(point, valueAt(this.#overlay, UNDO + key))) continue;
+      const row = Buffer.concat([bytesOfChars(point.digest), recordOf(old)]);
       this.#overlay.set(UNDO + key, row);
       this.#undoSize?.onAdded(UNDO + key, row);
       this.#sweepFrom = UNDO;
@@ -286,32 +284,32 @@ export class History {
 
   /** True only if the key has certainly no undo row for this point. Notes that it gets one. */
   #isFirstSave(key: EntryKey): boolean {
-    if (this.#saved === "unknown") return false;
-    if (this.#saved === "none") this.#saved = new NewKeys();
-    const isFirst = this.#saved.isNew(key);
-    this.#saved.note(key);
+    if (this.#undoKeys === "unknown") return false;
+    if (this.#undoKeys === "none") this.#undoKeys = new NewKeys();
+    const isFirst = this.#undoKeys.isNew(key);
+    this.#undoKeys.note(key);
     return isFirst;
   }
 
-  #remove(rows: readonly { readonly key: string }[], damaged: string | undefined): void {
+  #removeUndoRows(rows: readonly { readonly key: string }[], damaged: string | undefined): void {
     const keys = [...rows.map(({ key }) => key), ...(damaged === undefined ? [] : [damaged])];
     for (const key of keys) this.#overlay.set(key, undefined);
     if (keys.length > 0) this.#touch();
     this.#undoSize = undefined;
   }
 
-  #standAt(point: Point): void {
+  #followAt(point: Point): void {
     const { context } = this.#store;
     // A context with rows of its own must not change.
     if (this.#atLastPoint === undefined || !PointContext.fitsInRow(this.#atLastPoint)) this.#atLastPoint = context.clone();
     else this.#atLastPoint.copyFrom(context, this.#changedWriters);
     this.#changedWriters.clear();
-    this.#stand({ is: "following", point, context: this.#atLastPoint });
+    this.#setStanding({ is: "following", point, context: this.#atLastPoint });
   }
 
-  #stand(standing: Standing): void {
+  #setStanding(standing: Standing): void {
     this.#standing = standing;
-    this.#saved = "none";
+    this.#undoKeys = "none";
     this.#old.clear();
     this.#touch();
   }
@@ -332,6 +330,16 @@ export class History {
   }
 }
 
-function isFor({ digest }: Point, row: Uint8Array | "damaged" | undefined): boolean {
+function recordOf(old: Siblings | Uint8Array): Uint8Array {
+  if (old instanceof Uint8Array) return old;
+  return old.length === 0 ? NO_RECORD : encodeSiblings(old);
+}
+
+function decodeUndoRow({ key, value }: { key: string; value: Uint8Array }): { key: EntryKey; siblings: Siblings } {
+  return { key: key.slice(UNDO.length), siblings: siblingsIn(Buffer.from(value.subarray(DIGEST_BYTES))) };
+}
+
+/** An undo row begins with the digest of its point, so a new point makes all rows obsolete at once. */
+function isUndoRowOf({ digest }: Point, row: Uint8Array | "damaged" | undefined): boolean {
   return row instanceof Uint8Array && charsOfBytes(row, 0, DIGEST_BYTES) === digest;
 }
