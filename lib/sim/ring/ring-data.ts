@@ -1,7 +1,12 @@
-/** Opens the copies of a simulated ring node, and gives each of them the checks of a single store (checks/store-observer.ts). */
+/**
+ * Opens the copies of a simulated ring node, and gives each of them the checks of a single store (checks/store-observer.ts). The product
+ * has no hooks for that, so `PartitionStores.create` and `Replica.step` are replaced on this node's objects.
+ */
+import type { Input } from "../../cluster/replica/input.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import { onRing, ringOf } from "../../cluster/ring/ring.ts";
 import type { Incarnation } from "../../core/data/dot.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
 import type { Output } from "../../core/interface/output.ts";
 import { openPartitions } from "../../core/partitions/open-partitions.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
@@ -39,7 +44,8 @@ class RingObserver implements Observer {
   readonly #replica: Replica;
   readonly #observers = new Map<Store, StoreObserver>();
   readonly #submitted: Submitted[] = [];
-  #shunned: Incarnation | undefined;
+  /** The incarnation that later writes must no longer use. */
+  #retiredIncarnation: Incarnation | undefined;
 
   constructor(world: World, node: string, clock: NodeClock, stores: PartitionStores, replica: Replica) {
     this.#world = world;
@@ -48,17 +54,15 @@ class RingObserver implements Observer {
     this.#stores = stores;
     this.#replica = replica;
     for (const { store } of replica.placement.copies) this.#observe(store);
-    const create = stores.create.bind(stores);
-    stores.create = (partition, state) => this.#observe(create(partition, state));
-    const step = replica.step.bind(replica);
-    replica.step = (input, now) => {
-      if (input.type !== "write") return step(input, now);
-      const [first] = input.operations;
-      if (first === undefined || !isOfCollection(first.key))
-        return this.#onWrite(input.ticket, input.operations.length, () => step(input, now));
-      const store = stores.get(stores.partitionOf(first.key));
-      return store === undefined ? step(input, now) : checkCollectionStep(world, store, first, () => step(input, now));
-    };
+    this.#intercept();
+  }
+
+  /** Replaces two methods of the product's objects with wrappers, which call the originals and change no result. */
+  #intercept(): void {
+    const create = this.#stores.create.bind(this.#stores);
+    this.#stores.create = (partition, state) => this.#observe(create(partition, state));
+    const step = this.#replica.step.bind(this.#replica);
+    this.#replica.step = (input, now) => (input.type === "write" ? this.#checkStep(input, () => step(input, now)) : step(input, now));
   }
 
   recordMetPeers(): void {
@@ -66,12 +70,12 @@ class RingObserver implements Observer {
   }
 
   submit(submitted: readonly Submitted[]): void {
-    for (const operation of submitted) operation.retiredIncarnation = this.#shunned;
+    for (const operation of submitted) operation.retiredIncarnation = this.#retiredIncarnation;
     this.#submitted.push(...submitted);
   }
 
   expectRotation(incarnation: Incarnation): void {
-    this.#shunned = incarnation;
+    this.#retiredIncarnation = incarnation;
   }
 
   endBatch(): BatchFate {
@@ -90,11 +94,22 @@ class RingObserver implements Observer {
     return store;
   }
 
+  #storeOf(key: EntryKey): Store | undefined {
+    return this.#stores.get(this.#stores.partitionOf(key));
+  }
+
+  #checkStep({ ticket, operations }: Extract<Input, { type: "write" }>, step: () => Output[]): Output[] {
+    const [first] = operations;
+    if (first === undefined || !isOfCollection(first.key)) return this.#checkPlainWrite(ticket, operations.length, step);
+    const store = this.#storeOf(first.key);
+    return store === undefined ? step() : checkCollectionStep(this.#world, store, first, step);
+  }
+
   /** A copy may come or go while a write is queued, so the operations are given to their observers only now. */
-  #onWrite(ticket: number, count: number, step: () => Output[]): Output[] {
+  #checkPlainWrite(ticket: number, count: number, step: () => Output[]): Output[] {
     const parts = new Map<StoreObserver, Submitted[]>();
     for (const operation of this.#submitted.splice(0, count)) {
-      const store = this.#stores.get(this.#stores.partitionOf(operation.key));
+      const store = this.#storeOf(operation.key);
       const observer = store && this.#observers.get(store);
       if (observer !== undefined) parts.set(observer, [...(parts.get(observer) ?? []), operation]);
     }
