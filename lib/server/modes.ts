@@ -4,8 +4,26 @@
  *
  * Each mode has one entry, mode.ts. The build finds the entries by that name (.ci/bundle.mjs).
  */
-import type { NodeData } from "./open-data.ts";
+import { ConcordError } from "../core/errors.ts";
+import { hasPartitionRows, isPartitioned } from "../core/partitions/detect.ts";
+import { openSingleStore, type DataOptions, type NodeData, type OpenDataDeps } from "./node-data.ts";
 import { primarySettingsOf, type NodeOptions } from "./options.ts";
+
+/**
+ * Data that is partitioned stays so, with or without the `copies` option. A single store is converted if that option is given.
+ * Rejects with ConcordError: `invalid` if the options contradict the data, `disk-full`, or an error from opening a store.
+ */
+export async function openData(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {
+  const { storage, log } = deps;
+  if (isPartitioned(storage) || options.copies !== undefined) return (await import("./ring/mode.ts")).openRingData(deps, options);
+  if (options.partitions !== undefined)
+    throw new ConcordError("invalid", "--partitions only applies to a partitioned cluster: add --copies=3, or remove it");
+  if (hasPartitionRows(storage)) {
+    log.write("warn", "a conversion to partitions was interrupted, and is undone because --copies is not given; no data is lost");
+    await (await import("./ring/mode.ts")).discardConversion(storage);
+  }
+  return openSingleStore(deps);
+}
 
 /** A mode that is off is undefined. */
 export type Modes = Awaited<ReturnType<typeof loadModes>>;

@@ -19,7 +19,7 @@ import { askForHolder } from "../../storage/lmdb/probe.ts";
 import { readNodeId } from "../../storage/node-id.ts";
 import { readAgreedFolder } from "../agreed/folder.ts";
 import { readMembersFile } from "../members-file.ts";
-import { stampOf } from "../open-data.ts";
+import { stampOf } from "../node-data.ts";
 import { markIn } from "./filling.ts";
 
 /** Throws ConcordError. */

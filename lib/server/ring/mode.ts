@@ -6,7 +6,7 @@ import type { Lag } from "../forwarding/lag.ts";
 import { RingServers } from "../forwarding/ring-servers.ts";
 import { RingRouter } from "../forwarding/router.ts";
 import type { LinkLimits } from "../links/http-links.ts";
-import type { NodeData } from "../open-data.ts";
+import type { NodeData } from "../node-data.ts";
 import { primarySettingsOf, type NodeOptions, type ServeOptions } from "../options.ts";
 
 export { ringShareOf } from "../../cluster/maintenance/ring-share.ts";

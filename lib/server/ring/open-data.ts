@@ -19,7 +19,7 @@ import type { DiskStorage } from "../../storage/disk.ts";
 import { reservedBytes } from "../../storage/lmdb/reserve.ts";
 import { nextRound } from "../../storage/next-round.ts";
 import { linesOfOpening } from "../observability/log-lines.ts";
-import { stampOf, type DataOptions, type NodeData, type OpenDataDeps } from "../open-data.ts";
+import { stampOf, type DataOptions, type NodeData, type OpenDataDeps } from "../node-data.ts";
 
 /** A long conversion logs its progress this often. */
 const PROGRESS_EVERY_MS = 2_000;

@@ -7,7 +7,7 @@ import { hasPartitionRows } from "../../../lib/core/partitions/detect.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { SCRUB_AT_OPEN_MAX } from "../../../lib/core/store/store-open.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { openData } from "../../../lib/server/open-data.ts";
+import { openData } from "../../../lib/server/modes.ts";
 import type { DiskStorage } from "../../../lib/storage/disk.ts";
 import { logInto } from "../../support/nodes.ts";
 import { keysUpTo, storeOptions } from "../../support/partitions.ts";

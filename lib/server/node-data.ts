@@ -1,10 +1,5 @@
-/**
- * Opens a node's data as one store, or as partitions. Data that is partitioned stays so, with or without the `copies` option. A single
- * store is converted if that option is given.
- */
+/** A node's data: a single store, or the partitions of a ring (ring/open-data.ts). modes.ts chooses between them. */
 import { META } from "../core/data/layout.ts";
-import { ConcordError } from "../core/errors.ts";
-import { hasPartitionRows, isPartitioned } from "../core/partitions/detect.ts";
 import type { RingMode } from "../core/partitions/partition-rows.ts";
 import type { PartitionStores } from "../core/partitions/partition-stores.ts";
 import type { Log, Storage, StorageReader } from "../core/ports.ts";
@@ -34,22 +29,7 @@ export interface OpenDataDeps {
 
 export type DataOptions = Pick<NodeOptions, "copies" | "partitions" | "folder" | "mqtt">;
 
-/** Rejects with ConcordError: `invalid` if the options contradict the data, `disk-full`, or an error from opening a store. */
-export async function openData(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {
-  if (!isPartitioned(deps.storage) && options.copies === undefined) return openSingleStore(deps, options);
-  const { openRingData } = await import("./ring/mode.ts");
-  return openRingData(deps, options);
-}
-
-async function openSingleStore(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {
-  const { storage, log, storeOptions } = deps;
-  if (options.partitions !== undefined)
-    throw new ConcordError("invalid", "--partitions only applies to a partitioned cluster: add --copies=3, or remove it");
-  if (hasPartitionRows(storage)) {
-    log.write("warn", "a conversion to partitions was interrupted, and is undone because --copies is not given; no data is lost");
-    const { discardConversion } = await import("./ring/mode.ts");
-    await discardConversion(storage);
-  }
+export async function openSingleStore({ storage, log, storeOptions }: OpenDataDeps): Promise<NodeData> {
   const { store, rebuilt, healed } = await openStore(storage, storeOptions);
   for (const { level, text } of linesOfOpening(rebuilt, healed, store.quarantine.size)) log.write(level, text);
   return { store, isEmpty: store.count === 0, stampMs: stampOf(storage) };
