@@ -32,7 +32,7 @@ export function createCommands(deps: CommandsDeps): Commands {
   const broadcast = new Broadcast({
     transport,
     later,
-    members: () => node.replica.membership.members(),
+    peers: () => node.replica.membership.peers(),
     recipientsAt: (peer) => node.replica.members.relays.recipientsAt(node.replica.membership.find(peer)!),
     firstExchange: random.uint32(),
     onPublished: (publications) => publications.forEach((publication) => runner.store.channels.deliver(publication)),

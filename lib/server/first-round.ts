@@ -32,7 +32,7 @@ export function createFirstRound(
     clientGate.open();
   };
   const timer = setTimeout(end, waitMsMax);
-  const hasMetAll = (): boolean => othersAreReady() && replica.membership.members().every(({ status }) => status !== "unknown");
+  const hasMetAll = (): boolean => othersAreReady() && replica.membership.peers().every(({ status }) => status !== "unknown");
   const isComplete = (): boolean => replica.repairingWith === undefined && replica.load.wantedPulls === 0 && hasMetAll();
   const check = (): void => {
     if (!gate.isOpen && isComplete()) end();

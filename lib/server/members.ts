@@ -8,7 +8,7 @@ import type { VotersStatus } from "../core/interface/voters.ts";
 import type { Clock } from "../core/ports.ts";
 import type { Node } from "../cluster/node/node.ts";
 import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
-import type { ClusterMember, RemoteMember, Replica } from "../cluster/replica/replica.ts";
+import type { Peer, RemoteMember, Replica } from "../cluster/replica/replica.ts";
 import { joinNode } from "./join.ts";
 import type { HttpLinks } from "./links/http-links.ts";
 import type { FactsOf } from "./observability/peer-facts.ts";
@@ -76,7 +76,7 @@ export interface Members {
   readonly left: Promise<void>;
 }
 
-const STATES: Readonly<Record<ClusterMember["status"], MemberRow["state"]>> = {
+const STATES: Readonly<Record<Peer["status"], MemberRow["state"]>> = {
   alive: "up",
   suspect: "slow",
   dead: "down",
@@ -108,7 +108,7 @@ export function createMembers(deps: MembersDeps): Members {
   /** Members whose leave this node has forwarded and not yet reported as done: their ids, by the name that the caller used. */
   const forwarded = new Map<string, string>();
 
-  const rowOf = (member: ClusterMember, lagMs = member.lagMs(clock.now().monotonicMs)): MemberRow => ({
+  const rowOf = (member: Peer, lagMs = member.lagMs(clock.now().monotonicMs)): MemberRow => ({
     id: formatIncarnation(member.id),
     name: member.name,
     addresses: member.routes,
@@ -122,7 +122,7 @@ export function createMembers(deps: MembersDeps): Members {
   /** `withDormant`: also the members that this node has stopped pinging, because they were silent for long. */
   const list = (withDormant = false): readonly MemberRow[] => {
     const [ownRow, ...others] = exchange.rows;
-    const known = membership.members();
+    const known = membership.peers();
     const { remote } = exchange.relays;
     const ids = new Set([...known, ...remote].map(({ id }) => id));
     const here: MemberRow = {
@@ -261,12 +261,12 @@ function createOwnLeave({ replica: { membership }, node }: MembersDeps, group: G
     }
     const untilMs = performance.now() + GOODBYE_MS;
     do await pause(POLL_MS);
-    while (membership.members().some((member) => member.isUp && member.ping !== undefined) && performance.now() < untilMs);
+    while (membership.peers().some((member) => member.isUp && member.ping !== undefined) && performance.now() < untilMs);
     setTimeout(resolveLeft, RESULT_RETENTION_MS);
   };
 
   const begin = (): Promise<void> => {
-    if (membership.members().length === 0)
+    if (membership.peers().length === 0)
       throw new ConcordError("invalid", "this node is the only member: there is no cluster to leave, and no other node holds its data");
     const begun = run();
     // A failure that no request has reported yet is kept, or a polling caller would start over without ever seeing it.

@@ -64,7 +64,7 @@ export function openNodeTime({ machine, folder, stampMs, isEmpty, log, frozenMs 
       if (fresh !== undefined && path !== undefined) writeStateFile(path, encodeSavedTime(fresh), "the cluster time", log);
     },
     about({ membership, time: timeExchange }) {
-      const peers = membership.members().map((member) => [member.address, timeExchange.clockAheadMs(member)] as const);
+      const peers = membership.peers().map((member) => [member.address, timeExchange.clockAheadMs(member)] as const);
       const offsets = peers.flatMap(([address, aheadMs]) => (aheadMs === undefined ? [] : [[address, Math.round(aheadMs)] as const]));
       const now = clock.now();
       const guess = { isGuessed: time.isGuessed, removalLagMs: timeExchange.removalLagMs(now) };

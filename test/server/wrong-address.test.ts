@@ -1,6 +1,6 @@
 /** Names that lead to the wrong node, over real sockets. A proxy stands for a name: connections that are open stay where they lead. */
 import test from "ava";
-import { ClusterMember } from "../../lib/cluster/membership/member.ts";
+import { Peer } from "../../lib/cluster/membership/peer.ts";
 import { incarnationIn } from "../../lib/core/data/dot.ts";
 import { OnceClient } from "../../lib/net/transport/once.ts";
 import { ForwardingPeer } from "../../lib/server/forwarding/peer.ts";
@@ -63,7 +63,7 @@ test("a forwarded call that meets the wrong node is refused, and the next one us
   const [right, wrong] = (await startNamed(t, 2, () => ({ primary: true }))) as [Named, Named];
   const name = await openProxy(t, wrong.proxy.targetPort);
   const { members } = (await send(right.url, "GET", "/v1/members")).json as { members: MemberRow[] };
-  const member = new ClusterMember(name.url, true, 1_000, 0);
+  const member = new Peer(name.url, true, 1_000, 0);
   member.id = incarnationIn(members.find(({ asked }) => asked)!.id);
   const client = new OnceClient({ address: "http://localhost:1", bytesMax: 1_000 });
   t.teardown(() => client.close());

@@ -48,7 +48,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "id-alone",
     name: "a node whose peers are gone generates a cluster id alone",
     file: "lib/cluster/membership/admission.ts",
-    find: "if (membership.members().some(({ listed }) => listed) && !membership.members().some(({ isUp }) => isUp)) return;",
+    find: "if (membership.peers().some(({ listed }) => listed) && !membership.peers().some(({ isUp }) => isUp)) return;",
     replace: "",
   },
   {
@@ -280,7 +280,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "source-dies",
     name: "a source that stays down for ten minutes is forgotten",
     file: "lib/cluster/membership/membership.ts",
-    find: " && !member.isSource",
+    find: " && !peer.isSource",
     replace: "",
   },
   {

@@ -16,7 +16,7 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
   {
     name: "maintenance: an answered ping counts as a proof",
     file: STOP,
-    find: "silent.has(peer) || lags(copy, peer)",
+    find: "!hasConfirmed(peer, copy)",
     replace: "silent.has(peer)",
   },
   {

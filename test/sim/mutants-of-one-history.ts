@@ -42,7 +42,7 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ["any point lets a follower stop", "a-follower-may-stop-under-writes", MODE, " && peer.point.position >= point.position", ""],
   ["a copy of another history leaves", "writes-from-outside-are-kept", FLOW, " && point.history === this.#history?.id", ""],
   ["a torn node leads", "a-torn-winner-undoes", CAMPAIGNS, "history.isTorn ?", "false ?"],
-  ["undo rows are not stored", "a-torn-winner-undoes", HISTORY, "this.#saveOld(standing.point);", ""],
+  ["undo rows are not stored", "a-torn-winner-undoes", HISTORY, "this.#saveUndoRows(standing.point);", ""],
   [
     "an undo leaves the restored dots unseen",
     "a-rewind-keeps-the-point",

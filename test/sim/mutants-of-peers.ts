@@ -70,7 +70,7 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     name: "one peer is treated as storing no data",
     file: "lib/cluster/membership/pinger.ts",
     find: "if (!this.isCompared(ping)) return false;",
-    replace: "if (!this.isCompared(ping) || member === this.#membership.members()[0]) return false;",
+    replace: "if (!this.isCompared(ping) || peer === this.#membership.peers()[0]) return false;",
   },
   {
     name: "an adopted cluster id is saved only at the next tick",

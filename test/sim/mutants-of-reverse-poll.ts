@@ -32,7 +32,7 @@ export const REVERSE_POLL_MUTANTS: readonly Mutant[] = [
   {
     name: "a member that cannot be dialled stays a dead peer",
     file: "lib/cluster/membership/relays.ts",
-    find: "if (!hasAnswered(member)) return via !== undefined || isSpoke;",
-    replace: "if (!hasAnswered(member)) return via === undefined && isSpoke;",
+    find: "if (!hasAnswered(peer)) return via !== undefined || isSpoke;",
+    replace: "if (!hasAnswered(peer)) return via === undefined && isSpoke;",
   },
 ];

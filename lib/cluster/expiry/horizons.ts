@@ -4,7 +4,7 @@
  */
 import type { Now } from "../../core/ports.ts";
 import type { Contacts } from "../membership/contacts.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 
 /** The nodes' times agree to about a second. */
 export const TIME_ERROR_MS = 2_000;
@@ -16,8 +16,8 @@ export class Horizons {
   readonly #contacts: Contacts;
   readonly #horizons = new Map<string, { readonly ms: number; readonly version: number | undefined }>();
   /** When each peer's pushes last did not all arrive. */
-  readonly #missedMs = new WeakMap<ClusterMember, number>();
-  #repair: { readonly member: ClusterMember; readonly reportedMs: number | undefined } | undefined;
+  readonly #missedMs = new WeakMap<Peer, number>();
+  #repair: { readonly member: Peer; readonly reportedMs: number | undefined } | undefined;
   #departures: number;
   #tickedMs: number;
   /** When this process last went on after a pause. */
@@ -36,7 +36,7 @@ export class Horizons {
   }
 
   /** Whether the peer, which is up, may hold writes that are not on their way here. */
-  lagsBehind(member: ClusterMember, { wallMs }: Now): boolean {
+  lagsBehind(member: Peer, { wallMs }: Now): boolean {
     const missedMs = Math.max(member.sinceMs, this.#resumedMs, this.#missedMs.get(member) ?? 0);
     return this.of(member.id) + 2 * TIME_ERROR_MS < missedMs || wallMs - this.#tickedMs > PAUSED_AFTER_MS;
   }
@@ -51,15 +51,15 @@ export class Horizons {
     this.#departures = this.#contacts.departures;
   }
 
-  onEqual(member: ClusterMember): void {
+  onEqual(member: Peer): void {
     this.#raise(member, this.#contacts.reportedMs(member));
   }
 
-  onMissedPush(member: ClusterMember | undefined, { wallMs }: Now): void {
+  onMissedPush(member: Peer | undefined, { wallMs }: Now): void {
     if (member !== undefined) this.#missedMs.set(member, wallMs);
   }
 
-  onRepairStarted(member: ClusterMember | undefined): void {
+  onRepairStarted(member: Peer | undefined): void {
     this.#repair = member && { member, reportedMs: this.#contacts.reportedMs(member) };
   }
 
@@ -72,7 +72,7 @@ export class Horizons {
     this.#repair = undefined;
   }
 
-  #raise({ id }: ClusterMember, reportedMs: number | undefined): void {
+  #raise({ id }: Peer, reportedMs: number | undefined): void {
     if (id === "" || reportedMs === undefined) return;
     this.#horizons.set(id, { ms: Math.max(this.of(id), reportedMs - TIME_ERROR_MS), version: this.#contacts.versionOf(id) });
   }

@@ -123,7 +123,7 @@ export class KvCollections {
 
   /** Whether all members can store member entries. A member that is up and was never pinged, as in a large cluster, is assumed to. */
   get peers(): CollectionRequest["peers"] {
-    const members = this.#node.replica.membership.members();
+    const members = this.#node.replica.membership.peers();
     if (members.some(({ storesMembers }) => storesMembers === false)) return "older";
     return members.some(({ storesMembers, isUp, leadsToSelf }) => storesMembers === undefined && !isUp && !leadsToSelf)
       ? "unknown"
@@ -150,7 +150,7 @@ export class KvCollections {
 
   /** `storesGroups` also covers binary keys. */
   #whyNotAnnounced(ability: "storesStreams" | "storesGroups"): string | undefined {
-    const member = this.#node.replica.membership.members().find((one) => one[ability] !== true && !one.leadsToSelf);
+    const member = this.#node.replica.membership.peers().find((one) => one[ability] !== true && !one.leadsToSelf);
     if (member === undefined) return undefined;
     const [what, version] = ability === "storesStreams" ? ["streams", "version 0.3.0 or older"] : ["them", "a version without them"];
     return member.storesMembers === undefined

@@ -7,7 +7,7 @@ import type { Comparison } from "../../core/interface/status.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { RepairOptions, RepairUnderWay, NodeStatus, RepairSent } from "../../core/interface/kv.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
-import type { Input, ClusterMember, Replica } from "../replica/replica.ts";
+import type { Input, Peer, Replica } from "../replica/replica.ts";
 import type { Now } from "../../core/ports.ts";
 
 /** The maximum number of callers that wait at the same time. */
@@ -17,7 +17,7 @@ const WAITING_MAX = 32;
 const WAIT_MS = 5_000;
 
 export interface RepairNode {
-  readonly replica: { readonly membership: { members(): readonly ClusterMember[] }; readonly repairsEnded: number };
+  readonly replica: { readonly membership: { peers(): readonly Peer[] }; readonly repairsEnded: number };
   operate(input: Extract<Input, { readonly type: "repair" | "compare" }>): void;
 }
 
@@ -57,7 +57,7 @@ export function createOperatorRepairs(node: RepairNode, later: Later): OperatorR
 
   return {
     async repair(name, options = {}) {
-      const peer = resolvePeer(node.replica.membership.members(), name);
+      const peer = resolvePeer(node.replica.membership.peers(), name);
       const after = node.replica.repairsEnded;
       const matches = (receipt: RepairReceipt): boolean => receipt.peer === peer && receipt.number > after;
       const ended = wait((event) => (event.kind === "repair-ended" && matches(event.receipt) ? event.receipt : undefined));
@@ -65,7 +65,7 @@ export function createOperatorRepairs(node: RepairNode, later: Later): OperatorR
       return (await ended) ?? { underWay: true, peer, after };
     },
     async compare(name) {
-      const peer = resolvePeer(node.replica.membership.members(), name);
+      const peer = resolvePeer(node.replica.membership.peers(), name);
       const ticket = ++lastTicket;
       const compared = wait((event) => (event.kind === "compared" && event.ticket === ticket ? event.comparison : undefined));
       node.operate({ type: "compare", peer, ticket });
@@ -81,7 +81,7 @@ export function createOperatorRepairs(node: RepairNode, later: Later): OperatorR
 }
 
 /** Resolves a peer's name, or any of its addresses, to its main address. Accepts only known peers. */
-function resolvePeer(members: readonly ClusterMember[], name: string): string {
+function resolvePeer(members: readonly Peer[], name: string): string {
   const member = members.find(({ routes }) => routes.includes(name)) ?? members.find((one) => one.name === name);
   if (member === undefined) {
     const known = members.map(({ address }) => address).join(", ");

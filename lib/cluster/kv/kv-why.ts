@@ -26,7 +26,7 @@ import type { PolicyName } from "../../core/policy/names.ts";
 import { seenOf } from "../../core/policy/stored.ts";
 import type { Removal } from "../../core/store/removals.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { ClusterMember } from "../replica/replica.ts";
+import type { Peer } from "../replica/replica.ts";
 import { KvView, show, type ShowOptions } from "./kv-view.ts";
 
 /** The maximum number of replaced values listed. */
@@ -188,7 +188,7 @@ function becauseOf(shown: KvValue | undefined, siblings: Siblings, nowMs: number
 export function holdersOf(
   self: { readonly name: string; readonly address: string },
   own: Omit<Held, "peer">,
-  members: readonly ClusterMember[],
+  members: readonly Peer[],
   held: readonly Held[],
 ): KvHolder[] {
   const writesOf = ({ dots }: typeof own): string[] => dots.map((dot) => formatDot(dot));

@@ -40,7 +40,7 @@ import { show, showEach, tokenOf, WriteReceipt, WrittenValues, writeErrorOf, typ
 import type { Node } from "../node/node.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
 import { memberSumOf } from "../replica/reads.ts";
-import type { ClusterMember, RemoteMember, Operation } from "../replica/replica.ts";
+import type { Peer, RemoteMember, Operation } from "../replica/replica.ts";
 
 export interface KvDeps {
   readonly node: Node;
@@ -199,7 +199,7 @@ export function createKv(deps: KvDeps): NodeKv {
     },
 
     async catchUp(copies) {
-      const peers = node.replica.membership.members().map(({ address }) => address);
+      const peers = node.replica.membership.peers().map(({ address }) => address);
       return deps.stores !== undefined || collections.repairFromSome(peers, copies - 1, operatorRepairs);
     },
 
@@ -233,7 +233,7 @@ export function createKv(deps: KvDeps): NodeKv {
       address: deps.address,
       ...sizesOf(stores),
       peers: [
-        ...node.replica.membership.members().map((member) => viewMember(member, clock.now().monotonicMs, deps.sideOf?.(member.address))),
+        ...node.replica.membership.peers().map((member) => viewMember(member, clock.now().monotonicMs, deps.sideOf?.(member.address))),
         ...node.replica.members.relays.remote.map(viewRemote),
       ],
       ...repairsNow(node.replica, clock.now()),
@@ -422,7 +422,7 @@ function hasExpired(before: Siblings, siblings: Siblings, nowMs: number): boolea
   return siblings.length > 0 || before.every((sibling) => isExpired(sibling, nowMs));
 }
 
-function viewMember(member: ClusterMember, monotonicMs: number, connects: MemberView["connects"]): MemberView {
+function viewMember(member: Peer, monotonicMs: number, connects: MemberView["connects"]): MemberView {
   const { currentAddress: address, name, status, listed, sinceMs, roundTripMs } = member;
   const moved = address === member.address ? {} : { formerAddress: member.address };
   const why = status === "dead" ? member.whyDown : undefined;

@@ -25,11 +25,11 @@ export class CaughtUp {
 
   #isCaughtUpNow(): boolean {
     const { membership, placement, repairingWith, load } = this.#replica;
-    const members = membership.members();
-    if (members.some(({ status }) => status === "unknown") || repairingWith !== undefined || load.wantedPulls > 0) return false;
+    const peers = membership.peers();
+    if (peers.some(({ status }) => status === "unknown") || repairingWith !== undefined || load.wantedPulls > 0) return false;
     // The voters' primary has every acknowledged write, and repairs from nobody.
     const isLeading = Array.from(placement.copies).some(({ store }) => store.history?.isLeading === true);
     // A base peer has no instance, and nothing to compare.
-    return this.#hasAll || isLeading || members.every(({ isUp, instance }) => isUp && instance === "");
+    return this.#hasAll || isLeading || peers.every(({ isUp, instance }) => isUp && instance === "");
   }
 }

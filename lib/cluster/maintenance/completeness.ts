@@ -133,13 +133,13 @@ const NO_POINT =
 
 /** A peer that is down or refused may have the cluster's data. */
 function whyUnconfirmed({ membership, members }: Replica): string | undefined {
-  const unmet = membership.members().find(({ isUp, wasMet, leadsToSelf }) => !isUp && !wasMet && !leadsToSelf);
+  const unmet = membership.peers().find(({ isUp, wasMet, leadsToSelf }) => !isUp && !wasMet && !leadsToSelf);
   const peer = unmet?.address ?? members.otherLayouts[0]?.peer;
   return peer && `this node started empty, and has never compared its data with ${peer}; see concord doctor, or forget that node`;
 }
 
 function awaitsPeers({ membership }: Replica): boolean {
-  return membership.members().some(({ status, leadsToSelf }) => status === "unknown" && !leadsToSelf);
+  return membership.peers().some(({ status, leadsToSelf }) => status === "unknown" && !leadsToSelf);
 }
 
 /** Without a point there are no undo rows. So only a copy that has taken no data of the history is still in one state. */

@@ -6,7 +6,7 @@
  */
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import { FILLED } from "../../core/wire/fill-state.ts";
-import type { ClusterMember, Replica } from "../replica/replica.ts";
+import type { Peer, Replica } from "../replica/replica.ts";
 import { FullShare } from "./full-share.ts";
 import type { FillingMark, Progress, Share } from "./share.ts";
 
@@ -22,7 +22,7 @@ export interface Filling {
   /** Set in the state `filling`. */
   readonly why: string | undefined;
   /** The peers whose data the node waits for. None on a ring. */
-  sources(): ClusterMember[];
+  sources(): Peer[];
   onEvent(event: ReplicaEvent): void;
   onTick(): void;
 }

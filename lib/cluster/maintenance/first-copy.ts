@@ -10,7 +10,7 @@ import { StillCopyingError, type FirstCopy } from "../../core/routing/first-copy
 import type { Later } from "../kv/kv-repairs.ts";
 import type { Node } from "../node/node.ts";
 import { fetchWhole } from "../replica/member-pages.ts";
-import type { ClusterMember } from "../replica/replica.ts";
+import type { Peer } from "../replica/replica.ts";
 import type { Completeness } from "./completeness.ts";
 import type { Filling } from "./filling.ts";
 
@@ -42,7 +42,7 @@ export class KeyFetcher implements FirstCopy {
   readonly #running = new Map<string, Promise<void>>();
   readonly #listeners = new Set<() => void>();
   /** The last known number of values of each source. A member forgets its summary when it goes down. */
-  readonly #counts = new WeakMap<ClusterMember, number>();
+  readonly #counts = new WeakMap<Peer, number>();
   #wasIncomplete = false;
 
   constructor(deps: FirstCopyDeps) {
@@ -117,10 +117,10 @@ export class KeyFetcher implements FirstCopy {
   }
 
   /** The peers that are up and seem to have all the data, the fullest first. */
-  #sources(): ClusterMember[] {
-    const countOf = (member: ClusterMember): number => this.#counts.get(member) ?? 0;
+  #sources(): Peer[] {
+    const countOf = (member: Peer): number => this.#counts.get(member) ?? 0;
     const ahead = this.#deps.filling.sources().sort((a, b) => countOf(b) - countOf(a));
-    const hasNoSources = ({ fillState }: ClusterMember): boolean => (fillState?.sources.length ?? 0) === 0;
+    const hasNoSources = ({ fillState }: Peer): boolean => (fillState?.sources.length ?? 0) === 0;
     return ahead.filter((member) => member.isUp && hasNoSources(member) && countOf(member) >= SOURCE_SHARE_MIN * countOf(ahead[0]!));
   }
 

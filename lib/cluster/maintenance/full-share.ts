@@ -9,7 +9,7 @@ import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts
 import { sameSummary } from "../../core/wire/message.ts";
 import type { Point } from "../../core/wire/point.ts";
 import type { AwaitedPeer } from "../../core/wire/fill-state.ts";
-import type { ClusterMember, Replica } from "../replica/replica.ts";
+import type { Peer, Replica } from "../replica/replica.ts";
 import { SOURCE_DOWN, type FillingMark, type Progress, type Share } from "./share.ts";
 
 const COPYING = "this node is still copying the data of its peers";
@@ -29,8 +29,8 @@ export class FullShare implements Share {
   /** From before the first write of the cluster, which may have gone on without this node. */
   readonly #pointWhenEmpty: Point | undefined;
   /** The process of each member that has been judged. What it gains later is usually on its way, in a push. */
-  readonly #met = new WeakMap<ClusterMember, string>();
-  readonly #copied = new WeakSet<ClusterMember>();
+  readonly #met = new WeakMap<Peer, string>();
+  readonly #copied = new WeakSet<Peer>();
   #hasCopiedFilled = false;
   /** What the peer of the running repair had said when that began. */
   #isRepairFromFilled: boolean | undefined;
@@ -44,7 +44,7 @@ export class FullShare implements Share {
     this.#pointWhenEmpty = this.isEmpty || history?.hasEmptyPoint === true ? history?.point : undefined;
   }
 
-  sourceMembers(): ClusterMember[] {
+  sourceMembers(): Peer[] {
     return this.sources.flatMap((source) => this.#memberOf(source) ?? []);
   }
 
@@ -59,15 +59,15 @@ export class FullShare implements Share {
       const peer = membership.find(event.receipt.peer);
       if (peer !== undefined) this.#onCopied(peer, this.#isRepairFromFilled);
     }
-    if (event.kind === "repair-ended" || event.kind === "in-sync") for (const member of membership.members()) this.#compare(member);
+    if (event.kind === "repair-ended" || event.kind === "in-sync") for (const member of membership.peers()) this.#compare(member);
   }
 
   progress(): Progress {
-    const members = this.#replica.membership.members();
-    const progress = this.#progressWithVoters() ?? this.#progressAmong(members);
+    const peers = this.#replica.membership.peers();
+    const progress = this.#progressWithVoters() ?? this.#progressAmong(peers);
     if (progress.kind === "filled") this.sources = [];
     const sources = this.sourceMembers();
-    for (const member of members) member.isSource = sources.includes(member);
+    for (const member of peers) member.isSource = sources.includes(member);
     return progress;
   }
 
@@ -81,7 +81,7 @@ export class FullShare implements Share {
     return history.point === this.#pointWhenEmpty ? undefined : { kind: "filled" };
   }
 
-  #progressAmong(members: readonly ClusterMember[]): Progress {
+  #progressAmong(members: readonly Peer[]): Progress {
     const others = this.#replica.members.otherLayouts.map(({ peer }) => peer);
     const compared = members.filter(({ isUp, summary, address }) => isUp && summary !== undefined && !others.includes(address));
     for (const member of compared) this.#meet(member);
@@ -95,7 +95,7 @@ export class FullShare implements Share {
     return { kind: hasAsked && !this.#replica.store.context.isEmpty ? "filled" : "unknown" };
   }
 
-  #meet(member: ClusterMember): void {
+  #meet(member: Peer): void {
     if (this.#met.get(member) === member.instance) return;
     this.#met.set(member, member.instance);
     if (member.isInSync) this.#strike((source) => source === member);
@@ -103,14 +103,14 @@ export class FullShare implements Share {
   }
 
   /** Of two marked nodes only the emptier waits, so that a node that has served alone stays ready when a new one joins. */
-  #isAhead(member: ClusterMember): boolean {
+  #isAhead(member: Peer): boolean {
     // A node that has waited knows that its copy is partial, and may have as many values as a peer with other data.
     const needsAny = member.fillState?.isFilled === true || this.#hadWaited;
     return needsAny && !this.#hasCopiedFilled ? member.summary!.count > 0 : this.#hasMore(member);
   }
 
   /** The peer's copy is partial, so it is no substitute for the peer's sources. */
-  #inheritFrom(peer: ClusterMember): void {
+  #inheritFrom(peer: Peer): void {
     const { members, self } = this.#replica;
     if (this.#hasCopiedFilled) return;
     for (const source of peer.fillState?.sources ?? []) {
@@ -122,7 +122,7 @@ export class FullShare implements Share {
     }
   }
 
-  #compare(member: ClusterMember): void {
+  #compare(member: Peer): void {
     const { placement, store } = this.#replica;
     // A process that has shown data can only look empty in a ping that was overtaken.
     if (member.summary === undefined || store.context.isEmpty) return;
@@ -130,7 +130,7 @@ export class FullShare implements Share {
   }
 
   /** `isFilled` is undefined for an older peer. That counts as filled if it had more values. */
-  #onCopied(peer: ClusterMember, isFilled: boolean | undefined): void {
+  #onCopied(peer: Peer, isFilled: boolean | undefined): void {
     const vouches = isFilled ?? this.sourceMembers().includes(peer);
     this.#strike((source) => source === peer);
     // An empty peer may have lost its data too.
@@ -142,21 +142,21 @@ export class FullShare implements Share {
     this.#strike((source) => !this.#replica.members.isPinged(source.id) || !this.#hasMore(source));
   }
 
-  #hasMore({ summary }: ClusterMember): boolean {
+  #hasMore({ summary }: Peer): boolean {
     return (summary?.count ?? 0) > this.#replica.store.count;
   }
 
-  #add(member: ClusterMember, id = member.id): void {
+  #add(member: Peer, id = member.id): void {
     if (!this.sourceMembers().includes(member)) this.sources = [...this.sources, { id, address: member.address }];
   }
 
-  #strike(isDone: (source: ClusterMember) => boolean): void {
+  #strike(isDone: (source: Peer) => boolean): void {
     const done = this.sourceMembers().filter(isDone);
     if (done.length > 0) this.sources = this.sources.filter((source) => !done.includes(this.#memberOf(source)!));
   }
 
   /** A member has no id until it has answered. Another id at the address means that the source has been replaced. */
-  #memberOf({ id, address }: AwaitedPeer): ClusterMember | undefined {
+  #memberOf({ id, address }: AwaitedPeer): Peer | undefined {
     const { membership } = this.#replica;
     const atAddress = membership.find(address);
     return membership.findNode({ id, instance: "" }) ?? (atAddress?.id === "" ? atAddress : undefined);

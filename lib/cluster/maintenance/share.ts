@@ -1,7 +1,7 @@
 /** The data that a new node waits for (filling.ts). full-share.ts defines it for a full copy, and ring-share.ts for a ring. */
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { AwaitedPeer } from "../../core/wire/fill-state.ts";
-import type { ClusterMember } from "../replica/replica.ts";
+import type { Peer } from "../replica/replica.ts";
 
 /** What a node stores until it has been filled. */
 export interface FillingMark {
@@ -18,7 +18,7 @@ export interface Share {
   readonly isEmpty: boolean;
   progress(): Progress;
   readonly sources?: readonly AwaitedPeer[];
-  sourceMembers?(): ClusterMember[];
+  sourceMembers?(): Peer[];
   onEvent?(event: ReplicaEvent): void;
 }
 

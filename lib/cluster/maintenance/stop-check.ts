@@ -14,7 +14,7 @@ import type { Unfit } from "../../core/wire/extras.ts";
 import { isUnder, type Point } from "../../core/wire/point.ts";
 import type { Node } from "../node/node.ts";
 import type { Copy } from "../replica/copy.ts";
-import type { ClusterMember } from "../replica/replica.ts";
+import type { Peer } from "../replica/replica.ts";
 
 /** A question within this time continues an unfinished proof. Starting over could keep a large ring from ever finishing one. */
 const RESUME_MS = 10_000;
@@ -49,7 +49,7 @@ export class StopCheck {
   readonly #node: Pick<Node, "replica" | "primary" | "tick" | "operate">;
   readonly #clock: Clock;
   /** Each holder's instance when the proof began. */
-  #instances = new Map<ClusterMember, string>();
+  #instances = new Map<Peer, string>();
   /** On a follower: the point (core/history/history.ts) that the peers must reach, and the position of its own log that this proves. */
   #followed: { readonly point: Point; readonly position: number } | undefined;
   #askedMs = -Infinity;
@@ -72,7 +72,7 @@ export class StopCheck {
   }
 
   /** Undefined if the peer's copy counts. A node that has no disk itself may rely on another one without. */
-  whyUnfit({ name, address, unfit }: ClusterMember): string | undefined {
+  whyUnfit({ name, address, unfit }: Peer): string | undefined {
     if (unfit === undefined || (unfit === "memory" && this.#node.replica.isInMemory)) return undefined;
     return `${name || address} ${UNFIT_CLAUSES[unfit]}`;
   }
@@ -113,15 +113,15 @@ export class StopCheck {
   }
 
   /** What a node has sent since the proof began is safe only as long as that node has it. */
-  #hasLostSource(present: ReadonlySet<ClusterMember>): boolean {
+  #hasLostSource(present: ReadonlySet<Peer>): boolean {
     if ([...this.#instances].some(([peer, instance]) => !present.has(peer) || peer.instance !== instance)) return true;
-    const members = this.#node.replica.membership.members();
+    const peers = this.#node.replica.membership.peers();
     const senders = this.#copies.flatMap((copy) => [...copy.senders]);
-    return senders.some(([peer, instance]) => peer?.isUp !== true || peer.instance !== instance || !members.includes(peer));
+    return senders.some(([peer, instance]) => peer?.isUp !== true || peer.instance !== instance || !peers.includes(peer));
   }
 
   /** The position of this node's log that the peer is known to hold. */
-  #heldBy(peer: ClusterMember, { store: { history }, pusher }: Copy): number {
+  #heldBy(peer: Peer, { store: { history }, pusher }: Copy): number {
     // A follower uses its first intact point under each primary, so that later writes do not hold up the proof.
     const point = history?.isLeading === false && !history.isTorn ? history.point : undefined;
     if (point !== undefined && !isUnder(this.#followed?.point, point)) this.#followed = { point, position: pusher.position };
@@ -141,8 +141,8 @@ export class StopCheck {
     const followers = primary?.route === "here" ? primary.status().reached : undefined;
     const reasons = new Set<string>();
     const silent = new Set([...present].filter(({ answeredPingMs }) => answeredPingMs < askedMs));
-    const follows = (peer: ClusterMember): boolean => followers?.some(({ address }) => address === peer.address) ?? true;
-    const hasConfirmed = (peer: ClusterMember, copy: Copy): boolean =>
+    const follows = (peer: Peer): boolean => followers?.some(({ address }) => address === peer.address) ?? true;
+    const hasConfirmed = (peer: Peer, copy: Copy): boolean =>
       !silent.has(peer) && this.#heldBy(peer, copy) >= positionOf(copy) && follows(peer);
     let isPending = false;
     for (const copy of this.#copies) {
@@ -164,7 +164,7 @@ export class StopCheck {
 }
 
 /** The peers that are up, serve the same keys, and get this copy's pushes. */
-function holdersOf({ peers }: Copy): ClusterMember[] {
-  const targets = new Set(peers.members().map(({ address }) => address));
+function holdersOf({ peers }: Copy): Peer[] {
+  const targets = new Set(peers.targets().map(({ address }) => address));
   return peers.readable().filter(({ address, isUp }) => isUp && targets.has(address));
 }

@@ -7,7 +7,7 @@ import type { Message, Ping } from "../../core/wire/message.ts";
 import { judge, reasonFor, type ClusterIdentity } from "./cluster-identity.ts";
 import type { ListGossip } from "./list-gossip.ts";
 import type { MemberList } from "./member-list.ts";
-import type { ClusterMember } from "./member.ts";
+import type { Peer } from "./peer.ts";
 import { idsOf, type Membership, type NodeIds } from "./membership.ts";
 import type { Self } from "./ping-sender.ts";
 import { RefusedNodes } from "./refusals.ts";
@@ -46,7 +46,7 @@ export class Admission {
   /** The configured peers, if none of them and no other node has answered since the start. Otherwise empty. */
   get unreached(): readonly UnreachedPeer[] {
     if (!this.#isAloneReported || this.#aloneAtMs === undefined) return [];
-    const listed = this.#deps.membership.members().filter((member) => member.listed);
+    const listed = this.#deps.membership.peers().filter((peer) => peer.listed);
     return listed.map(({ address, whyDown = "no answer yet" }) => ({ address, why: whyDown }));
   }
 
@@ -75,7 +75,7 @@ export class Admission {
     return { why, outputs: isNews ? [{ type: "event", event: { kind: "peer-foreign", peer, why } }] : [] };
   }
 
-  claimFor(address: string, peer: ClusterMember | undefined, { id, instance }: NodeIds): ClusterGossip {
+  claimFor(address: string, peer: Peer | undefined, { id, instance }: NodeIds): ClusterGossip {
     const { membership } = this.#deps;
     const { name, saved } = this.#deps.identity;
     return {
@@ -93,7 +93,7 @@ export class Admission {
     };
   }
 
-  #knowsAddress(address: string, peer: ClusterMember | undefined): boolean {
+  #knowsAddress(address: string, peer: Peer | undefined): boolean {
     if (peer?.wasMet === true || peer?.isUp === true) return true;
     return this.#deps.list.saved.some(({ belongs, addresses }) => belongs === "here" && addresses.includes(address));
   }
@@ -112,15 +112,15 @@ export class Admission {
   /** A join target that resolves to this node is ignored: in that case the other nodes are joining this one. */
   get #isJoining(): boolean {
     if (!this.#deps.joins || this.#deps.identity.hasId) return false;
-    const targets = this.#deps.membership.members().filter(({ listed, leadsToSelf }) => listed && !leadsToSelf);
+    const targets = this.#deps.membership.peers().filter(({ listed, leadsToSelf }) => listed && !leadsToSelf);
     return targets.length > 0 && !targets.some(({ isUp, wasMet }) => isUp || wasMet);
   }
 
   /** A configured peer has never answered, or this node expects others and has met none. */
   get isWaiting(): boolean {
-    const members = this.#deps.membership.members();
-    if (this.#deps.expectsOthers && !members.some(({ isUp }) => isUp)) return true;
-    return members.some(({ listed, isUp, wasMet }) => listed && !isUp && !wasMet);
+    const peers = this.#deps.membership.peers();
+    if (this.#deps.expectsOthers && !peers.some(({ isUp }) => isUp)) return true;
+    return peers.some(({ listed, isUp, wasMet }) => listed && !isUp && !wasMet);
   }
 
   /**
@@ -131,19 +131,19 @@ export class Admission {
     if (this.#deps.identity.hasId || this.isWaiting) return;
     const { membership, self, random } = this.#deps;
     // A 0.1.0 peer does not forward the id, so the nodes behind it would generate different ones.
-    if (membership.members().some(({ id, instance }) => id === "" && instance !== "")) return;
+    if (membership.peers().some(({ id, instance }) => id === "" && instance !== "")) return;
     // All peers went down before there was an id. They may form a cluster with others, and would reject an id generated here alone.
-    if (membership.members().some(({ listed }) => listed) && !membership.members().some(({ isUp }) => isUp)) return;
+    if (membership.peers().some(({ listed }) => listed) && !membership.peers().some(({ isUp }) => isUp)) return;
     const { hash } = this.#deps.list;
     const agrees = (id: string): boolean => {
-      const member = membership.findNode({ id, instance: "" });
-      if (member === undefined || member.status === "dead") return true;
+      const peer = membership.findNode({ id, instance: "" });
+      if (peer === undefined || peer.status === "dead") return true;
       const report = this.#deps.gossip.reportOf(id);
       if (report !== undefined && report.cluster === undefined) return true;
       return report?.cluster?.ids.length === 0 && !report.cluster.isWaiting && report.hash === hash && self.id < id;
     };
     const listed = this.#deps.list.saved.flatMap(({ id, belongs }) => (belongs === "here" ? id : []));
-    const met = membership.members().flatMap(({ id, isUp }) => (isUp && id !== "" ? id : []));
+    const met = membership.peers().flatMap(({ id, isUp }) => (isUp && id !== "" ? id : []));
     if ([...listed, ...met].every(agrees)) this.#deps.identity.form(newIncarnation(random));
   }
 }

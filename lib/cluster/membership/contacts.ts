@@ -8,7 +8,7 @@ import type { Now } from "../../core/ports.ts";
 import type { Absences } from "../../core/wire/expiry-proof.ts";
 import type { Ping } from "../../core/wire/message.ts";
 import type { MemberList } from "./member-list.ts";
-import type { ClusterMember } from "./member.ts";
+import type { Peer } from "./peer.ts";
 import type { Membership } from "./membership.ts";
 
 export interface Holder {
@@ -17,7 +17,7 @@ export interface Holder {
   /** Its address, if it has never answered. */
   readonly name: string;
   /** Undefined if this node no longer pings it. */
-  readonly member: ClusterMember | undefined;
+  readonly member: Peer | undefined;
   readonly contactMs: number;
 }
 
@@ -57,11 +57,11 @@ export class Contacts {
   get holders(): Holder[] {
     const found = new Map<string, Omit<Holder, "contactMs">>();
     for (const { id, name, belongs } of this.#list.saved) if (belongs === "here") found.set(id, { id, name, member: undefined });
-    for (const member of this.#membership.members()) {
-      const { id, name, address, isUp } = member;
-      if (id === "" && isUnanswered(member)) found.set(address, { id, name: address, member });
+    for (const peer of this.#membership.peers()) {
+      const { id, name, address, isUp } = peer;
+      if (id === "" && isUnanswered(peer)) found.set(address, { id, name: address, member: peer });
       if (id === "" || found.get(id)?.member?.isUp === true) continue;
-      if (isUp || !this.isGone(id)) found.set(id, { id, name: name || address, member });
+      if (isUp || !this.isGone(id)) found.set(id, { id, name: name || address, member: peer });
     }
     if (this.#isDiscovering()) found.set(UNDISCOVERED, { id: "", name: UNDISCOVERED, member: undefined });
     return Array.from(found, ([key, { id, name, member }]) => {
@@ -85,7 +85,7 @@ export class Contacts {
   }
 
   /** The time of the member's last ping. Undefined if it knew other members then, whose contacts this node lacks. */
-  reportedMs({ id }: ClusterMember): number | undefined {
+  reportedMs({ id }: Peer): number | undefined {
     return this.#reportedMs.get(id);
   }
 
@@ -149,6 +149,6 @@ export class Contacts {
   }
 }
 
-function isUnanswered({ listed, isUp, wasMet, leadsToSelf }: ClusterMember): boolean {
+function isUnanswered({ listed, isUp, wasMet, leadsToSelf }: Peer): boolean {
   return listed && !isUp && !wasMet && !leadsToSelf;
 }

@@ -7,7 +7,7 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Ping, Summary } from "../../core/wire/message.ts";
-import type { ClusterMember } from "./member.ts";
+import type { Peer } from "./peer.ts";
 import { idsOf, type Membership, type NodeIds } from "./membership.ts";
 import { LOST_AFTER_MS, type PingSender, type Self } from "./ping-sender.ts";
 
@@ -58,18 +58,18 @@ export class Discovery {
   /**
    * An incoming ping does not prove that this node can reach the sender. Only a pong does, so ping every address that the sender may have.
    */
-  pingBack(ping: Ping, known: ClusterMember | undefined, mine: Summary, now: Now): Output[] {
+  pingBack(ping: Ping, known: Peer | undefined, mine: Summary, now: Now): Output[] {
     const atAddress = this.#membership.find(ping.address);
     if (atAddress !== undefined) atAddress.lastSeenMs = now.monotonicMs;
     // A new node may have taken a member's fallback address. If its rounds coincide with ours, a ping is outstanding every time.
     if (known === undefined && atAddress?.isUp === true && atAddress.ping?.to !== ping.address) atAddress.ping = undefined;
     const outputs: Output[] = [];
-    for (const member of this.#membership.members()) {
-      if (member === atAddress) outputs.push(...this.#pings.sendUnlessPending(member, ping.address, mine, now));
-      else if (member === known || (member.advertisedAddress === ping.address && !this.#hasJustAnswered(member, now)))
-        outputs.push(...this.#pings.sendUnlessPending(member, member.route, mine, now));
-      else if (atAddress === undefined && known === undefined && !member.isUp)
-        outputs.push(...this.#pings.sendUnlessPending(member, member.route, mine, now));
+    for (const peer of this.#membership.peers()) {
+      if (peer === atAddress) outputs.push(...this.#pings.sendUnlessPending(peer, ping.address, mine, now));
+      else if (peer === known || (peer.advertisedAddress === ping.address && !this.#hasJustAnswered(peer, now)))
+        outputs.push(...this.#pings.sendUnlessPending(peer, peer.route, mine, now));
+      else if (atAddress === undefined && known === undefined && !peer.isUp)
+        outputs.push(...this.#pings.sendUnlessPending(peer, peer.route, mine, now));
     }
     if (atAddress !== undefined || known?.instance === ping.instance) return outputs;
     this.#add({ ...idsOf(ping), address: ping.address, name: ping.name }, now.monotonicMs);
@@ -80,15 +80,15 @@ export class Discovery {
    * Many nodes advertise localhost, so a ping from that address may come from any member that advertises it. Skip the members that have
    * just identified themselves. Otherwise a ring of such nodes would trigger each other's pings forever.
    */
-  #hasJustAnswered({ isUp, ping, lastPingMs }: ClusterMember, { monotonicMs }: Now): boolean {
+  #hasJustAnswered({ isUp, ping, lastPingMs }: Peer, { monotonicMs }: Now): boolean {
     return isUp && ping === undefined && monotonicMs - lastPingMs < LOST_AFTER_MS;
   }
 
   /** Adds the waiting nodes as peers, unless a peer that could be the same node has yet to reply. */
   learn(summary: () => Summary, now: Now): Output[] {
-    const pinged = this.#membership.members().filter(({ ping }) => ping !== undefined);
+    const pinged = this.#membership.peers().filter(({ ping }) => ping !== undefined);
     const isAwaited = ({ address, id }: UnknownNode): boolean =>
-      pinged.some((member) => !member.isUp || member.advertisedAddress === address || (id !== "" && member.id === id));
+      pinged.some((peer) => !peer.isUp || peer.advertisedAddress === address || (id !== "" && peer.id === id));
     const ready = [...this.#waiting.values()].filter((node) => now.monotonicMs - node.sinceMs >= IDENTIFY_WAIT_MS || !isAwaited(node));
     const outputs: Output[] = [];
     for (const candidate of ready) {
@@ -98,19 +98,19 @@ export class Discovery {
       // Add it in both cases.
       const shouldAdd = known === undefined || (known.instance !== candidate.instance && (known.ping === undefined || !known.isUp));
       if (!shouldAdd) continue;
-      const member = this.#membership.learn(candidate.address, now.wallMs);
-      if (member === undefined) continue;
-      member.lastSeenMs = now.monotonicMs;
+      const peer = this.#membership.learn(candidate.address, now.wallMs);
+      if (peer === undefined) continue;
+      peer.lastSeenMs = now.monotonicMs;
       outputs.push({
         type: "event",
         event: {
           kind: "peer-learned",
-          peer: member.address,
+          peer: peer.address,
           name: candidate.name,
           ...(candidate.isNotified === true && { isNotified: true }),
         },
       });
-      outputs.push(this.#pings.send(member, summary(), now));
+      outputs.push(this.#pings.send(peer, summary(), now));
     }
     return outputs;
   }

@@ -67,7 +67,7 @@ export class ListGossip {
   }
 
   onTick(): void {
-    const ids = new Set(this.#membership.members().map(({ id }) => id));
+    const ids = new Set(this.#membership.peers().map(({ id }) => id));
     for (const map of [this.#reports, this.#pinged, this.#sent]) for (const id of map.keys()) if (!ids.has(id)) map.delete(id);
     this.liveness.retain(ids);
   }
@@ -93,7 +93,7 @@ export class ListGossip {
 
   /** A route with a suffix works only from this node. */
   #routeTo(id: string): string | undefined {
-    const member = this.#membership.findNode({ id, instance: "" });
-    return member?.isUp === true && addressOf(member.route) === member.route ? member.route : undefined;
+    const peer = this.#membership.findNode({ id, instance: "" });
+    return peer?.isUp === true && addressOf(peer.route) === peer.route ? peer.route : undefined;
   }
 }

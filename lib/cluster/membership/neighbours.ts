@@ -7,7 +7,7 @@
  * the same topology.
  */
 import type { MemberList } from "./member-list.ts";
-import type { ClusterMember } from "./member.ts";
+import type { Peer } from "./peer.ts";
 import type { Membership } from "./membership.ts";
 import type { Relays } from "./relays.ts";
 
@@ -75,8 +75,8 @@ export class Neighbourhood {
   }
 
   /** The peers that receive pushes from this node. */
-  members(): readonly ClusterMember[] {
-    const all = this.#membership.members();
+  peers(): readonly Peer[] {
+    const all = this.#membership.peers();
     return this.isSparse ? all.filter(({ id }) => this.#neighbours!.all.has(id) || this.isPinged(id)) : all;
   }
 
@@ -86,10 +86,10 @@ export class Neighbourhood {
     const isLost = (id: string) =>
       this.#relays.isRemote(id) || (this.#membership.findNode({ id, instance: "" })?.status ?? "dead") === "dead";
     this.isDependent = this.isLarge && (this.#relays.isSpoke || 2 * pinged.filter(isLost).length > pinged.length);
-    const members = this.isLarge ? this.#membership.members() : [];
-    const dependents = members.filter((member) => this.#relays.reportOf(member)?.isDependent === true);
+    const peers = this.isLarge ? this.#membership.peers() : [];
+    const dependents = peers.filter((peer) => this.#relays.reportOf(peer)?.isDependent === true);
     this.#dependents = new Set(dependents.map(({ id }) => id));
-    this.#isHub = 2 * dependents.filter(({ isUp }) => isUp).length > members.filter(({ isUp }) => isUp).length;
+    this.#isHub = 2 * dependents.filter(({ isUp }) => isUp).length > peers.filter(({ isUp }) => isUp).length;
   }
 
   get #neighbours(): Neighbours | undefined {

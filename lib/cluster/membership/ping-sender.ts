@@ -4,7 +4,7 @@ import type { Output } from "../../core/interface/output.ts";
 import type { PrimaryOptions } from "../../core/interface/primary.ts";
 import type { Now } from "../../core/ports.ts";
 import { NEWEST_MESSAGE, type Ping, type Summary } from "../../core/wire/message.ts";
-import type { ClusterMember } from "./member.ts";
+import type { Peer } from "./peer.ts";
 
 /** How this node identifies itself in pings. */
 export interface Self {
@@ -41,42 +41,42 @@ export class PingSender {
   }
 
   /** Resends the outstanding ping, in case it or its pong was lost. A reply to any of the copies counts. */
-  repeat({ ping, isUp }: ClusterMember, summary: () => Summary, { monotonicMs }: Now): Output[] {
+  repeat({ ping, isUp }: Peer, summary: () => Summary, { monotonicMs }: Now): Output[] {
     const repeatMs = Math.max(LOST_AFTER_MS, this.#options.timeoutMs / REPEATS - HALF_A_TICK_MS);
     if (ping === undefined || !isUp || monotonicMs - (ping.repeatedMs ?? ping.sentMs) < repeatMs) return [];
     ping.repeatedMs = monotonicMs;
     return [{ type: "send", to: ping.to, message: this.message("ping", ping.exchange, summary()) }];
   }
 
-  isDue(member: ClusterMember, { monotonicMs }: Now): boolean {
+  isDue(peer: Peer, { monotonicMs }: Now): boolean {
     const { pingEveryMs, timeoutMs } = this.#options;
-    const waitsMs = member.ping === undefined ? 0 : monotonicMs - member.ping.sentMs;
-    if (member.needsAnotherPing && member.ping !== undefined && monotonicMs - member.lastPingMs >= LOST_AFTER_MS) return true;
-    if (member.routes.length > 1 && waitsMs >= timeoutMs / 2) {
-      member.useNextRoute();
+    const waitsMs = peer.ping === undefined ? 0 : monotonicMs - peer.ping.sentMs;
+    if (peer.needsAnotherPing && peer.ping !== undefined && monotonicMs - peer.lastPingMs >= LOST_AFTER_MS) return true;
+    if (peer.routes.length > 1 && waitsMs >= timeoutMs / 2) {
+      peer.useNextRoute();
       return true;
     }
     // A ping older than the timeout is lost, even if other responses have kept the peer alive.
-    if (member.ping !== undefined && member.status !== "dead" && waitsMs < timeoutMs) return false;
-    return isDueAtTick(monotonicMs - member.lastPingMs, pingEveryMs);
+    if (peer.ping !== undefined && peer.status !== "dead" && waitsMs < timeoutMs) return false;
+    return isDueAtTick(monotonicMs - peer.lastPingMs, pingEveryMs);
   }
 
-  sendUnlessPending(member: ClusterMember, address: string, mine: Summary, now: Now): Output[] {
-    if (member.ping === undefined || now.monotonicMs - member.lastPingMs >= LOST_AFTER_MS) return [this.send(member, mine, now, address)];
-    member.needsAnotherPing = true;
+  sendUnlessPending(peer: Peer, address: string, mine: Summary, now: Now): Output[] {
+    if (peer.ping === undefined || now.monotonicMs - peer.lastPingMs >= LOST_AFTER_MS) return [this.send(peer, mine, now, address)];
+    peer.needsAnotherPing = true;
     return [];
   }
 
-  send(member: ClusterMember, summary: Summary, now: Now, to = member.route): Output {
+  send(peer: Peer, summary: Summary, now: Now, to = peer.route): Output {
     const { primary, timeoutMs } = this.#options;
-    const last = primary !== undefined && !member.isUp && member.ping?.to === to ? member.ping : undefined;
+    const last = primary !== undefined && !peer.isUp && peer.ping?.to === to ? peer.ping : undefined;
     // A new exchange number would void an answer that takes longer than the interval between these pings.
     const isRepeated = last !== undefined && now.monotonicMs - last.sentMs < timeoutMs;
-    member.ping = isRepeated ? last : { exchange: this.#nextExchange(), sentMs: now.monotonicMs, to };
-    const { exchange } = member.ping;
-    member.needsAnotherPing = false;
-    member.lastPingMs = now.monotonicMs;
-    member.detector.onPingSent(now.monotonicMs);
+    peer.ping = isRepeated ? last : { exchange: this.#nextExchange(), sentMs: now.monotonicMs, to };
+    const { exchange } = peer.ping;
+    peer.needsAnotherPing = false;
+    peer.lastPingMs = now.monotonicMs;
+    peer.detector.onPingSent(now.monotonicMs);
     return { type: "send", to, message: this.message("ping", exchange, summary) };
   }
 

@@ -13,7 +13,7 @@ import { sameSummary, type Message, type Ping, type Summary } from "../../core/w
 import { addressOf, dialledAt, isBorrowed } from "../../core/peer-routes.ts";
 import { NOT_POLLING } from "../../core/wire/transport.ts";
 import { Discovery } from "./discovery.ts";
-import type { ClusterMember } from "./member.ts";
+import type { Peer } from "./peer.ts";
 import { idsOf, type Membership } from "./membership.ts";
 import { PingSender, type PingerOptions, type Self } from "./ping-sender.ts";
 import { StatusReports } from "./status-reports.ts";
@@ -29,7 +29,7 @@ export interface GossipView {
   /** Undefined until some node has reported on the member. */
   isUp(id: string, now: Now): boolean | undefined;
   /** True if other nodes have seen the member more recently than this node. */
-  isSeenElsewhere(member: ClusterMember): boolean;
+  isSeenElsewhere(peer: Peer): boolean;
   /** The addresses of remote members (relays.ts) that are due for a ping. */
   takeDials?(now: Now): string[];
 }
@@ -37,7 +37,7 @@ export interface GossipView {
 /** The result of handling a ping or a pong. */
 export interface PingResult {
   readonly outputs: Output[];
-  readonly pullFrom: ClusterMember | undefined;
+  readonly pullFrom: Peer | undefined;
   /** True if the peer has just come up, so a difference cannot be a write in flight. */
   readonly isFirst?: boolean;
 }
@@ -77,17 +77,17 @@ export class Pinger {
 
   onTick(summary: () => Summary, now: Now): Output[] {
     const outputs: Output[] = [];
-    for (const member of this.#membership.members()) {
-      const isPinged = this.#gossip?.isPinged(member.id) !== false;
-      if (!isPinged) member.detector.onGossip(this.#gossip?.isUp(member.id, now));
+    for (const peer of this.#membership.peers()) {
+      const isPinged = this.#gossip?.isPinged(peer.id) !== false;
+      if (!isPinged) peer.detector.onGossip(this.#gossip?.isUp(peer.id, now));
       // In a large cluster this node never hears from most members, and assumes that they run the version of their neighbours.
-      if (!isPinged && member.isUp) member.storesMembers = member.storesStreams = member.storesGroups = true;
-      const isReachableByOthers = this.#gossip?.isSeenElsewhere(member) === true;
-      if (isReachableByOthers && member.isUp) member.detector.graceMs = this.#options.timeoutMs / 2;
+      if (!isPinged && peer.isUp) peer.storesMembers = peer.storesStreams = peer.storesGroups = true;
+      const isReachableByOthers = this.#gossip?.isSeenElsewhere(peer) === true;
+      if (isReachableByOthers && peer.isUp) peer.detector.graceMs = this.#options.timeoutMs / 2;
       const suffix = isReachableByOthers ? "; other nodes can reach it" : "";
-      outputs.push(...this.#statuses.update(member, isPinged ? `no answer within the timeout${suffix}` : "no member can reach it", now));
-      if (isPinged && this.#pings.isDue(member, now)) outputs.push(this.#pings.send(member, summary(), now));
-      else if (isPinged) outputs.push(...this.#pings.repeat(member, summary, now));
+      outputs.push(...this.#statuses.update(peer, isPinged ? `no answer within the timeout${suffix}` : "no member can reach it", now));
+      if (isPinged && this.#pings.isDue(peer, now)) outputs.push(this.#pings.send(peer, summary(), now));
+      else if (isPinged) outputs.push(...this.#pings.repeat(peer, summary, now));
     }
     for (const to of [...this.#membership.takeOwnAddresses(now), ...(this.#gossip?.takeDials?.(now) ?? [])])
       outputs.push({ type: "send", to, message: this.#pings.message("ping", this.#nextExchange(), summary()) });
@@ -98,27 +98,27 @@ export class Pinger {
   }
 
   /** Pings these members immediately, to spread a change before the next round. */
-  pingThese(members: readonly ClusterMember[], summary: Summary, now: Now): Output[] {
-    return members.filter(({ isUp }) => isUp).map((member) => this.#pings.send(member, summary, now));
+  pingThese(peers: readonly Peer[], summary: Summary, now: Now): Output[] {
+    return peers.filter(({ isUp }) => isUp).map((peer) => this.#pings.send(peer, summary, now));
   }
 
-  /** Pings a member that is not up, unless a ping is on its way. */
-  probe(member: ClusterMember, summary: Summary, now: Now): Output[] {
-    return this.#pings.sendUnlessPending(member, member.route, summary, now);
+  /** Pings a peer that is not up, unless a ping is on its way. */
+  probe(peer: Peer, summary: Summary, now: Now): Output[] {
+    return this.#pings.sendUnlessPending(peer, peer.route, summary, now);
   }
 
   /** Replies to a ping. Also pings the sender back if it is marked down. */
   onPing(ping: Ping, mine: Summary, now: Now): PingResult {
     const outputs: Output[] = [{ type: "reply", message: this.#pings.message("pong", ping.exchange, mine) }];
     if (ping.instance === this.#self.instance) return { outputs, pullFrom: undefined };
-    const member = this.#membership.findNode(idsOf(ping));
-    if (member?.instance !== ping.instance || !member.isUp) outputs.push(...this.discovery.pingBack(ping, member, mine, now));
-    if (member === undefined) return { outputs, pullFrom: undefined };
-    member.lastSeenMs = now.monotonicMs;
-    member.isHub = ping.isPolled === true;
-    member.refusedBytes = ping.extras?.refusedBytes;
-    if (member.instance !== ping.instance || !member.isUp) return { outputs, pullFrom: undefined };
-    return { outputs, pullFrom: this.#compare(member, ping, mine, outputs, now) ? member : undefined };
+    const peer = this.#membership.findNode(idsOf(ping));
+    if (peer?.instance !== ping.instance || !peer.isUp) outputs.push(...this.discovery.pingBack(ping, peer, mine, now));
+    if (peer === undefined) return { outputs, pullFrom: undefined };
+    peer.lastSeenMs = now.monotonicMs;
+    peer.isHub = ping.isPolled === true;
+    peer.refusedBytes = ping.extras?.refusedBytes;
+    if (peer.instance !== ping.instance || !peer.isUp) return { outputs, pullFrom: undefined };
+    return { outputs, pullFrom: this.#compare(peer, ping, mine, outputs, now) ? peer : undefined };
   }
 
   /** Only replies, for a node that this node exchanges no data with. */
@@ -129,9 +129,9 @@ export class Pinger {
 
   /** Another node has returned a request that was meant for this member. A ping will show whether it has replaced the member. */
   onReturned(from: string, pong: Ping, mine: () => Summary, now: Now): Output[] {
-    const member = this.#membership.find(from);
-    if (member?.isUp !== true || member.id !== pong.extras?.to) return [];
-    member.needsAnotherPing = true;
+    const peer = this.#membership.find(from);
+    if (peer?.isUp !== true || peer.id !== pong.extras?.to) return [];
+    peer.needsAnotherPing = true;
     return this.onUnreachable(from, this.wrongAddresses.whyWrong(from, pong), mine, now);
   }
 
@@ -142,40 +142,40 @@ export class Pinger {
     const { sentMs } = pinged.ping;
     pinged.ping = undefined;
     const identifiedMs = this.#membership.findNode({ ...idsOf(pong), instance: "" })?.identifiedMs ?? now.monotonicMs;
-    const { member, gone } = this.#membership.identify(from, idsOf(pong), now.wallMs);
-    if (member !== undefined) member.identifiedMs = identifiedMs;
+    const { peer, gone } = this.#membership.identify(from, idsOf(pong), now.wallMs);
+    if (peer !== undefined) peer.identifiedMs = identifiedMs;
     const outputs: Output[] = [];
     if (pinged.leadsToSelf) {
       Object.assign(pinged, { id: "", instance: "" });
       outputs.push(...this.#statuses.markRefused(pinged, "it led to this node itself", now));
     }
-    if (gone !== undefined) outputs.push({ type: "event", event: { kind: "peer-merged", peer: gone.address, into: member?.address } });
-    if (member === undefined || (member !== pinged && member.isUp)) {
+    if (gone !== undefined) outputs.push({ type: "event", event: { kind: "peer-merged", peer: gone.address, into: peer?.address } });
+    if (peer === undefined || (peer !== pinged && peer.isUp)) {
       // The reply came from a peer that is already up, or from this node itself.
       outputs.push(...this.#statuses.reportIfAllUp(), ...this.discovery.learn(() => mine, now));
-      // The other addresses of the pinged member may also lead to different nodes now.
-      if (member !== undefined && this.#membership.find(pinged.route) === pinged)
+      // The other addresses of the pinged peer may also lead to different nodes now.
+      if (peer !== undefined && this.#membership.find(pinged.route) === pinged)
         outputs.push(...this.#pings.sendUnlessPending(pinged, pinged.route, mine, now));
       return { outputs, pullFrom: undefined };
     }
-    const isFirst = !member.isUp;
-    this.#recordPong(member, sentMs, now);
-    member.name = pong.name;
-    member.advertisedAddress = pong.address;
-    member.isSpoke = pong.isPolled === true;
-    if (from === member.route && !isBorrowed(from)) this.#membership.returnRoutes(member);
+    const isFirst = !peer.isUp;
+    this.#recordPong(peer, sentMs, now);
+    peer.name = pong.name;
+    peer.advertisedAddress = pong.address;
+    peer.isSpoke = pong.isPolled === true;
+    if (from === peer.route && !isBorrowed(from)) this.#membership.returnRoutes(peer);
     const address = dialledAt(from) === pong.address ? pong.address : from;
-    if (from === member.route && /^https?:/.test(address) && addressOf(address) === address) member.currentAddress = address;
-    member.takeAbilities(pong.extras);
-    member.answeredPingMs = sentMs;
-    outputs.push(...this.#statuses.update(member, "", now));
-    if (isFirst) member.differed = DIFFERENCES_BEFORE_REPAIR - 1;
-    const pullFrom = this.#compare(member, pong, mine, outputs, now) ? member : undefined;
+    if (from === peer.route && /^https?:/.test(address) && addressOf(address) === address) peer.currentAddress = address;
+    peer.takeAbilities(pong.extras);
+    peer.answeredPingMs = sentMs;
+    outputs.push(...this.#statuses.update(peer, "", now));
+    if (isFirst) peer.differed = DIFFERENCES_BEFORE_REPAIR - 1;
+    const pullFrom = this.#compare(peer, pong, mine, outputs, now) ? peer : undefined;
     // The peer has missed the writes made since our ping, and only later ones will be pushed. Send it a fresh summary.
-    if (isFirst && pullFrom !== undefined) outputs.push(this.#pings.send(member, mine, now, from));
-    // Addresses that have never replied may also lead to this peer. And the pinged member may have turned out to be a different node.
-    for (const other of this.#membership.members())
-      if ((isFirst && other.instance === "") || (other === pinged && other !== member))
+    if (isFirst && pullFrom !== undefined) outputs.push(this.#pings.send(peer, mine, now, from));
+    // Addresses that have never replied may also lead to this peer. And the pinged peer may have turned out to be a different node.
+    for (const other of this.#membership.peers())
+      if ((isFirst && other.instance === "") || (other === pinged && other !== peer))
         outputs.push(...this.#pings.sendUnlessPending(other, other.route, mine, now));
     outputs.push(...this.discovery.learn(() => mine, now));
     return { outputs, pullFrom, isFirst };
@@ -183,10 +183,10 @@ export class Pinger {
 
   /** Handles a reply from a peer that only supports the base protocol. It has no summary to compare. */
   onBasePong(from: string, now: Now): Output[] {
-    const member = this.#membership.find(from);
-    if (member?.ping === undefined) return [];
-    this.#recordPong(member, member.ping.sentMs, now);
-    return this.#statuses.update(member, "", now);
+    const peer = this.#membership.find(from);
+    if (peer?.ping === undefined) return [];
+    this.#recordPong(peer, peer.ping.sentMs, now);
+    return this.#statuses.update(peer, "", now);
   }
 
   /**
@@ -194,49 +194,49 @@ export class Pinger {
    * because some proxies close every connection.
    */
   onHungUp(from: string, mine: () => Summary, now: Now): Output[] {
-    const member = this.#membership.find(from);
-    if (member?.isUp !== true || member.ping !== undefined || now.monotonicMs - member.hungUpMs < this.#options.pingEveryMs) return [];
-    member.hungUpMs = now.monotonicMs;
-    return [this.#pings.send(member, mine(), now)];
+    const peer = this.#membership.find(from);
+    if (peer?.isUp !== true || peer.ping !== undefined || now.monotonicMs - peer.hungUpMs < this.#options.pingEveryMs) return [];
+    peer.hungUpMs = now.monotonicMs;
+    return [this.#pings.send(peer, mine(), now)];
   }
 
   onUnreachable(to: string, why: string, mine: () => Summary, now: Now): Output[] {
-    const member = this.#membership.find(to);
+    const peer = this.#membership.find(to);
     // Ignore failures of an address that is no longer in use.
-    if (member === undefined || (member.route !== to && member.ping?.to !== to)) return [];
-    member.ping = undefined;
-    if (member.onRouteFailed()) return [this.#pings.send(member, mine(), now)];
-    member.detector.onRefused();
+    if (peer === undefined || (peer.route !== to && peer.ping?.to !== to)) return [];
+    peer.ping = undefined;
+    if (peer.onRouteFailed()) return [this.#pings.send(peer, mine(), now)];
+    peer.detector.onRefused();
     // That a spoke cannot be dialled is normal, and says nothing about its process.
-    member.whyDown = member.isSpoke && !member.listed ? NOT_POLLING : why;
-    const outputs = this.#statuses.update(member, member.whyDown, now);
-    if (member.needsAnotherPing) outputs.push(this.#pings.send(member, mine(), now));
+    peer.whyDown = peer.isSpoke && !peer.listed ? NOT_POLLING : why;
+    const outputs = this.#statuses.update(peer, peer.whyDown, now);
+    if (peer.needsAnotherPing) outputs.push(this.#pings.send(peer, mine(), now));
     return [...outputs, ...this.discovery.learn(mine, now)];
   }
 
-  #recordPong(member: ClusterMember, sentMs: number, now: Now): void {
-    member.onRoundTrip(now.monotonicMs - sentMs);
-    member.ping = undefined;
-    member.needsAnotherPing = false;
-    member.lastSeenMs = now.monotonicMs;
-    member.detector.onReply();
-    member.onReached();
+  #recordPong(peer: Peer, sentMs: number, now: Now): void {
+    peer.onRoundTrip(now.monotonicMs - sentMs);
+    peer.ping = undefined;
+    peer.needsAnotherPing = false;
+    peer.lastSeenMs = now.monotonicMs;
+    peer.detector.onReply();
+    peer.onReached();
   }
 
   /** Returns true if this node should repair from the peer. */
-  #compare(member: ClusterMember, ping: Ping, mine: Summary, outputs: Output[], now: Now): boolean {
+  #compare(peer: Peer, ping: Ping, mine: Summary, outputs: Output[], now: Now): boolean {
     if (!this.isCompared(ping)) return false;
-    const wasInSync = member.isInSync;
-    member.summary = ping.summary;
-    member.comparedMs ??= now.monotonicMs;
+    const wasInSync = peer.isInSync;
+    peer.summary = ping.summary;
+    peer.comparedMs ??= now.monotonicMs;
     if (sameSummary(ping.summary, mine)) {
-      member.differed = 0;
-      member.agreedMs = now.monotonicMs;
-      if (!wasInSync) outputs.push({ type: "event", event: { kind: "in-sync", peer: member.address } });
+      peer.differed = 0;
+      peer.agreedMs = now.monotonicMs;
+      if (!wasInSync) outputs.push({ type: "event", event: { kind: "in-sync", peer: peer.address } });
       return false;
     }
-    member.differed++;
-    if (member.differed === DIFFERENCES_BEFORE_REPAIR) outputs.push({ type: "event", event: { kind: "differs", peer: member.address } });
-    return member.differed >= DIFFERENCES_BEFORE_REPAIR;
+    peer.differed++;
+    if (peer.differed === DIFFERENCES_BEFORE_REPAIR) outputs.push({ type: "event", event: { kind: "differs", peer: peer.address } });
+    return peer.differed >= DIFFERENCES_BEFORE_REPAIR;
   }
 }

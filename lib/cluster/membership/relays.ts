@@ -14,8 +14,8 @@ import type { Ping } from "../../core/wire/message.ts";
 import { NOBODY, type Reach, type Recipients } from "../../core/wire/relay.ts";
 import { isPolledRoute } from "../../core/peer-routes.ts";
 import type { MemberList } from "./member-list.ts";
-import type { ClusterMember } from "./member.ts";
-import { FORGET_AFTER_MS, type Membership } from "./membership.ts";
+import type { Peer } from "./peer.ts";
+import { DORMANT_AFTER_MS, type Membership } from "./membership.ts";
 
 export interface RemoteMember {
   readonly id: string;
@@ -56,13 +56,13 @@ export class Relays {
   readonly #list: MemberList;
   readonly #pingEveryMs: number;
   /** The reach that each peer was last sent. */
-  readonly #told = new WeakMap<ClusterMember, Reach>();
+  readonly #told = new WeakMap<Peer, Reach>();
   /** By id, like the other maps. */
   readonly #reports = new Map<string, Report>();
   readonly #remote = new Map<string, Remote>();
   /** When each relayed member that has no peer entry was first seen. */
   readonly #unlearnedMs = new Map<string, number>();
-  #routes: ReadonlyMap<string, ClusterMember> | undefined;
+  #routes: ReadonlyMap<string, Peer> | undefined;
 
   constructor(membership: Membership, list: MemberList, pingEveryMs: number) {
     this.#membership = membership;
@@ -88,10 +88,8 @@ export class Relays {
 
   /** Says which peers reach no node but this one, if there are other peers for them to lose. */
   get warnings(): string[] {
-    const up = this.#membership.members().filter(({ isUp }) => isUp);
-    const alone = up
-      .filter((member) => this.reportOf(member)?.seeksRelay === true && this.reportOf(member)!.reached.size === 1)
-      .map(nameOf);
+    const up = this.#membership.peers().filter(({ isUp }) => isUp);
+    const alone = up.filter((peer) => this.reportOf(peer)?.seeksRelay === true && this.reportOf(peer)!.reached.size === 1).map(nameOf);
     if (up.length < 2 || alone.length === 0) return [];
     return [`This node is the last hub of ${alone.join(", ")}. Without it, writes there stay local until another hub is up.`];
   }
@@ -104,12 +102,12 @@ export class Relays {
     return this.#remote.has(id) && this.#relayById.has(id);
   }
 
-  reportOf(member: ClusterMember): Report | undefined {
-    return this.#reports.get(member.id);
+  reportOf(peer: Peer): Report | undefined {
+    return this.#reports.get(peer.id);
   }
 
   /** What this node says in a ping or pong for this peer. */
-  reachFor(peer: ClusterMember | undefined, isDependent: boolean): Reach {
+  reachFor(peer: Peer | undefined, isDependent: boolean): Reach {
     const reach = this.#reach(isDependent);
     if (peer !== undefined) this.#told.set(peer, reach);
     return reach;
@@ -118,13 +116,13 @@ export class Relays {
   /** The ids of the peers that do not know yet what this node needs, or that seek a relay and do not know its current reach. */
   uninformed(isDependent: boolean): ReadonlySet<string> {
     const { members, seeksRelay } = this.#reach(isDependent);
-    const isUninformed = (peer: ClusterMember): boolean => {
+    const isUninformed = (peer: Peer): boolean => {
       const told = this.#told.get(peer);
       if (told === undefined || !peer.isUp) return false;
       if ((seeksRelay && !told.seeksRelay) || (isDependent && !told.isDependent)) return true;
       return this.reportOf(peer)?.seeksRelay === true && members.some((isUp, at) => isUp !== told.members[at]);
     };
-    return new Set(this.#membership.members().flatMap((peer) => (isUninformed(peer) ? peer.id : [])));
+    return new Set(this.#membership.peers().flatMap((peer) => (isUninformed(peer) ? peer.id : [])));
   }
 
   /** `hasSameMembers`: otherwise the sender's reach cannot be read, and the earlier one stays. */
@@ -143,7 +141,7 @@ export class Relays {
   }
 
   /** To whom the peer is to forward this node's messages. The shorter of the two forms, so a spoke names only its hubs. */
-  recipientsAt(peer: ClusterMember): Recipients {
+  recipientsAt(peer: Peer): Recipients {
     const routes = this.#relayById;
     if (routes.size === 0) return NOBODY;
     const only = this.#list.ids.filter((id) => routes.get(id) === peer);
@@ -163,19 +161,19 @@ export class Relays {
     const { isSpoke } = this;
     for (const row of this.#list.saved) {
       if (row.belongs !== "here" || row.isCapable !== true) continue;
-      const member = memberOfRow(this.#membership, row);
+      const peer = peerOfRow(this.#membership, row);
       const via = this.#relayById.get(row.id);
-      if (member?.isUp === true) this.#remote.delete(row.id);
+      if (peer?.isUp === true) this.#remote.delete(row.id);
       else if (this.#remote.has(row.id)) this.#update(row, via !== undefined, now);
-      const isDue = member === undefined ? via !== undefined && this.#isUnlearned(row.id, now) : mayDrop(member, via, isSpoke, now);
+      const isDue = peer === undefined ? via !== undefined && this.#isUnlearned(row.id, now) : mayDrop(peer, via, isSpoke, now);
       if (!isDue) continue;
-      if (member !== undefined) this.#membership.remove(member);
+      if (peer !== undefined) this.#membership.remove(peer);
       if (this.#remote.has(row.id)) continue;
       const { monotonicMs, wallMs } = now;
       const dials = { firstDialMs: monotonicMs, lastDialMs: monotonicMs };
       this.#remote.set(row.id, { hasRelay: via !== undefined, sinceMs: wallMs, instance: row.instance, ...dials });
-      const peer = member?.address ?? row.addresses[0] ?? "";
-      outputs.push({ type: "event", event: { kind: "peer-remote", peer, name: row.name, via: nameOf(via) } });
+      const address = peer?.address ?? row.addresses[0] ?? "";
+      outputs.push({ type: "event", event: { kind: "peer-remote", peer: address, name: row.name, via: nameOf(via) } });
     }
     return outputs;
   }
@@ -195,7 +193,7 @@ export class Relays {
   #update({ id, instance }: GossipMember, hasRelay: boolean, { monotonicMs, wallMs }: Now): void {
     const remote = this.#remote.get(id)!;
     if (remote.hasRelay !== hasRelay) remote.sinceMs = wallMs;
-    const hasLostRelay = remote.hasRelay && !hasRelay && !this.#membership.members().some(({ isUp }) => isUp);
+    const hasLostRelay = remote.hasRelay && !hasRelay && !this.#membership.peers().some(({ isUp }) => isUp);
     if (remote.instance !== instance || hasLostRelay) remote.firstDialMs = monotonicMs;
     Object.assign(remote, { hasRelay, instance });
   }
@@ -207,11 +205,11 @@ export class Relays {
   }
 
   #reach(isDependent: boolean): Reach {
-    const peers = this.#membership.members();
+    const peers = this.#membership.peers();
     const up = new Set(peers.flatMap(({ id, isUp }) => (isUp ? id : [])));
     const isUndialled = (row: GossipMember): boolean => {
       if (row.belongs !== "here" || up.has(row.id)) return false;
-      const peer = memberOfRow(this.#membership, row);
+      const peer = peerOfRow(this.#membership, row);
       // Without a peer entry, its address is taken.
       return peer === undefined ? row.hasJoined : !peer.listed && peer.status === "dead" && !hasAnswered(peer);
     };
@@ -219,11 +217,11 @@ export class Relays {
     return { members: this.#list.ids.map((id) => up.has(id)), seeksRelay, isDependent };
   }
 
-  get #relayById(): ReadonlyMap<string, ClusterMember> {
+  get #relayById(): ReadonlyMap<string, Peer> {
     if (this.#routes !== undefined) return this.#routes;
-    const up = this.#membership.members().filter(({ isUp }) => isUp);
+    const up = this.#membership.peers().filter(({ isUp }) => isUp);
     const direct = new Set(up.map(({ id }) => id));
-    const routes = new Map<string, ClusterMember>();
+    const routes = new Map<string, Peer>();
     for (const { id, belongs } of this.#list.saved) {
       const relay = belongs === "here" && !direct.has(id) ? up.find((peer) => this.#reports.get(peer.id)?.reached.has(id)) : undefined;
       if (relay !== undefined) routes.set(id, relay);
@@ -232,23 +230,23 @@ export class Relays {
   }
 }
 
-function nameOf(member: ClusterMember | undefined): string | undefined {
-  return member && (member.name || member.address);
+function nameOf(peer: Peer | undefined): string | undefined {
+  return peer && (peer.name || peer.address);
 }
 
 /** A peer has no id until it has answered. */
-export function memberOfRow(membership: Membership, { id, addresses }: GossipMember): ClusterMember | undefined {
-  const unanswered = () => addresses.map((address) => membership.find(address)).find((member) => member?.id === "");
+export function peerOfRow(membership: Membership, { id, addresses }: GossipMember): Peer | undefined {
+  const unanswered = () => addresses.map((address) => membership.find(address)).find((peer) => peer?.id === "");
   return membership.findNode({ id, instance: "" }) ?? unanswered();
 }
 
-export function hasAnswered({ answeredPingMs }: ClusterMember): boolean {
+export function hasAnswered({ answeredPingMs }: Peer): boolean {
   return answeredPingMs > -Infinity;
 }
 
 /** A link that has worked is broken, which an operator should see. A spoke cannot dial the spokes that are away either. */
-function mayDrop(member: ClusterMember, via: ClusterMember | undefined, isSpoke: boolean, { monotonicMs }: Now): boolean {
-  if (member.listed || member.isSource || member.status !== "dead") return false;
-  if (!hasAnswered(member)) return via !== undefined || isSpoke;
-  return via !== undefined && monotonicMs - member.lastSeenMs > FORGET_AFTER_MS;
+function mayDrop(peer: Peer, via: Peer | undefined, isSpoke: boolean, { monotonicMs }: Now): boolean {
+  if (peer.listed || peer.isSource || peer.status !== "dead") return false;
+  if (!hasAnswered(peer)) return via !== undefined || isSpoke;
+  return via !== undefined && monotonicMs - peer.lastSeenMs > DORMANT_AFTER_MS;
 }

@@ -4,24 +4,24 @@ import type { Now } from "../../core/ports.ts";
 import type { Remembered, SavedMember } from "../../core/wire/member-gossip.ts";
 import { MESSAGES } from "../../core/wire/message.ts";
 import type { ConfiguredAddresses } from "./configured-addresses.ts";
-import type { ClusterMember } from "./member.ts";
+import type { Peer } from "./peer.ts";
 import type { Membership } from "./membership.ts";
-import { hasAnswered, memberOfRow } from "./relays.ts";
+import { hasAnswered, peerOfRow } from "./relays.ts";
 
 /** `contactMs`: see contacts.ts. */
 export function rowToSave(membership: Membership, saved: SavedMember, contactMs: number | undefined): SavedMember {
   const { contactMs: _contact, isDormant: wasDormant, isSpoke: wasSpoke, ...row } = saved;
-  const member = membership.findNode({ id: row.id, instance: "" });
+  const peer = membership.findNode({ id: row.id, instance: "" });
   // A peer that has pinged this node but not answered it yet is known only by its address.
-  const isPinged = member !== undefined || row.addresses.some((address) => membership.find(address)?.id === "");
+  const isPinged = peer !== undefined || row.addresses.some((address) => membership.find(address)?.id === "");
   // A node that has just made contact may not be a peer yet.
   const isSilent = contactMs !== undefined || wasDormant === true;
-  const { storesMembers, storesStreams, storesGroups } = member ?? {};
+  const { storesMembers, storesStreams, storesGroups } = peer ?? {};
   return {
     ...row,
     ...(storesMembers !== undefined && { storesMembers, storesStreams, storesGroups }),
     ...(contactMs !== undefined && { contactMs }),
-    ...((member?.isSpoke ?? wasSpoke) === true && { isSpoke: true }),
+    ...((peer?.isSpoke ?? wasSpoke) === true && { isSpoke: true }),
     ...(row.belongs === "here" && !row.hasJoined && !isPinged && isSilent && { isDormant: true }),
   };
 }
@@ -42,57 +42,57 @@ export function restoreMembers(membership: Membership, rows: readonly SavedMembe
   const forgotten = rows.flatMap(({ belongs, addresses }) => (belongs === "forgotten" ? addresses : []));
   const gone = configured.saved.flatMap(({ fate, address }) => (fate === "gone" ? address : []));
   for (const address of [...forgotten, ...gone]) {
-    const member = membership.find(address);
-    if (member === undefined || used.has(address)) continue;
-    configured.onGone(member);
-    membership.remove(member);
+    const peer = membership.find(address);
+    if (peer === undefined || used.has(address)) continue;
+    configured.onGone(peer);
+    membership.remove(peer);
   }
   const moves = configured.saved.filter((record) => record.fate === "moved").filter(({ address }) => !used.has(address));
   for (const { id, name, addresses, isSpoke = false } of here) {
     const ownMoves = moves.filter((move) => move.id === id);
     const known = [...addresses, ...ownMoves.map(({ address }) => address)];
-    const listed = known.map((address) => membership.find(address)).find((member) => member?.id === "");
+    const listed = known.map((address) => membership.find(address)).find((peer) => peer?.id === "");
     const learn = (address: string) => membership.learn(address, now.wallMs);
     const addressed = listed ?? addresses.map(learn).find((learned) => learned !== undefined);
     // Spokes often share one address.
-    const member = addressed ?? (isSpoke && addresses.length > 0 ? learn(polledRoute(addressOf(addresses[0]!), id)) : undefined);
-    if (member === undefined) continue;
-    Object.assign(member, { id, name, isSpoke });
-    member.lastSeenMs = now.monotonicMs;
-    for (const address of addresses) membership.addRoute(member, address);
-    for (const { address, to } of ownMoves) restoreMove(membership, member, address, to);
+    const peer = addressed ?? (isSpoke && addresses.length > 0 ? learn(polledRoute(addressOf(addresses[0]!), id)) : undefined);
+    if (peer === undefined) continue;
+    Object.assign(peer, { id, name, isSpoke });
+    peer.lastSeenMs = now.monotonicMs;
+    for (const address of addresses) membership.addRoute(peer, address);
+    for (const { address, to } of ownMoves) restoreMove(membership, peer, address, to);
   }
 }
 
 /** The old address stays a fallback, as it was before the restart. */
-function restoreMove(membership: Membership, member: ClusterMember, from: string, to: string): void {
+function restoreMove(membership: Membership, peer: Peer, from: string, to: string): void {
   const duplicate = membership.find(from);
   if (duplicate !== undefined && duplicate.id === "") membership.remove(duplicate);
-  for (const address of [from, to]) membership.addRoute(member, address);
-  if (!member.routes.includes(to)) return;
-  member.dropRoute(to);
-  member.routes.unshift(to);
-  member.currentAddress = to;
+  for (const address of [from, to]) membership.addRoute(peer, address);
+  if (!peer.routes.includes(to)) return;
+  peer.dropRoute(to);
+  peer.routes.unshift(to);
+  peer.currentAddress = to;
 }
 
 /** A peer that has not answered this process gets the abilities that the member list reports. */
 export function adoptAbilities(membership: Membership, rows: readonly SavedMember[]): void {
-  if (membership.members().every((member) => hasAnswered(member) || member.reads > 0)) return;
+  if (membership.peers().every((peer) => hasAnswered(peer) || peer.reads > 0)) return;
   for (const row of rows) {
-    const member = row.isCapable === true && row.belongs === "here" ? memberOfRow(membership, row) : undefined;
-    if (member === undefined || hasAnswered(member)) continue;
-    member.storesMembers = member.storesStreams = member.storesGroups = true;
-    member.reads = MESSAGES.publish.number;
+    const peer = row.isCapable === true && row.belongs === "here" ? peerOfRow(membership, row) : undefined;
+    if (peer === undefined || hasAnswered(peer)) continue;
+    peer.storesMembers = peer.storesStreams = peer.storesGroups = true;
+    peer.reads = MESSAGES.publish.number;
   }
 }
 
 /** A list without a cluster name was saved by 0.2.0, so its members count as that old until they say otherwise. */
 export function restoreSupport(membership: Membership, { cluster, members }: Remembered): void {
   for (const { id, storesMembers, storesStreams, storesGroups } of members) {
-    const member = membership.findNode({ id, instance: "" });
-    if (member === undefined) continue;
-    member.storesMembers = cluster.name === undefined ? false : storesMembers;
-    member.storesStreams = storesStreams === true;
-    member.storesGroups = storesGroups === true;
+    const peer = membership.findNode({ id, instance: "" });
+    if (peer === undefined) continue;
+    peer.storesMembers = cluster.name === undefined ? false : storesMembers;
+    peer.storesStreams = storesStreams === true;
+    peer.storesGroups = storesGroups === true;
   }
 }

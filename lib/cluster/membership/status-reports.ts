@@ -1,7 +1,7 @@
 /** Turns the verdicts of the failure detectors into the peers' statuses, and reports each change once. */
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
-import type { ClusterMember } from "./member.ts";
+import type { Peer } from "./peer.ts";
 import type { Membership } from "./membership.ts";
 
 export class StatusReports {
@@ -12,7 +12,7 @@ export class StatusReports {
     this.#membership = membership;
   }
 
-  markRefused(pinged: ClusterMember, why: string, now: Now): Output[] {
+  markRefused(pinged: Peer, why: string, now: Now): Output[] {
     Object.assign(pinged, { ping: undefined, needsAnotherPing: false, whyDown: why });
     pinged.detector.onRefused();
     if (pinged.isUp) return this.update(pinged, why, now);
@@ -21,27 +21,26 @@ export class StatusReports {
     return [];
   }
 
-  update(member: ClusterMember, why: string, now: Now): Output[] {
-    const wasUp = member.isUp;
-    const status = member.detector.status(now.monotonicMs);
-    if (status === member.status) return [];
-    member.status = status;
-    if (wasUp === member.isUp && status !== "dead") return [];
-    member.sinceMs = now.wallMs;
-    const peer = member.address;
-    if (!member.isUp) {
-      member.whyDown = why;
-      member.wasMet ||= wasUp;
+  update(peer: Peer, why: string, now: Now): Output[] {
+    const wasUp = peer.isUp;
+    const status = peer.detector.status(now.monotonicMs);
+    if (status === peer.status) return [];
+    peer.status = status;
+    if (wasUp === peer.isUp && status !== "dead") return [];
+    peer.sinceMs = now.wallMs;
+    if (!peer.isUp) {
+      peer.whyDown = why;
+      peer.wasMet ||= wasUp;
       this.#reportedAllUp = false;
-      member.summary = undefined;
-      return [{ type: "event", event: { kind: "peer-down", peer, why, ...(!member.wasMet && { isNew: true }) } }];
+      peer.summary = undefined;
+      return [{ type: "event", event: { kind: "peer-down", peer: peer.address, why, ...(!peer.wasMet && { isNew: true }) } }];
     }
-    return [{ type: "event", event: { kind: "peer-up", peer, name: member.name } }, ...this.reportIfAllUp()];
+    return [{ type: "event", event: { kind: "peer-up", peer: peer.address, name: peer.name } }, ...this.reportIfAllUp()];
   }
 
   reportIfAllUp(): Output[] {
-    const members = this.#membership.members();
-    if (this.#reportedAllUp || members.length === 0 || !members.every((other) => other.isUp)) return [];
+    const peers = this.#membership.peers();
+    if (this.#reportedAllUp || peers.length === 0 || !peers.every((other) => other.isUp)) return [];
     this.#reportedAllUp = true;
     return [{ type: "event", event: { kind: "all-peers-up" } }];
   }

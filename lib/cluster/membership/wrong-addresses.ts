@@ -46,22 +46,22 @@ export class WrongAddresses {
 
   /** A member that is down is used where it answers, because it may stay there. */
   #borrow(from: string, pong: Ping, mine: Summary, now: Now): Output[] {
-    const member = this.#membership.findNode(idsOf(pong));
-    if (member === undefined || member.isUp || isPolledRoute(from)) return [];
-    const route = borrowedRoute(from, member.id);
-    if (member.routes.includes(route) || member.routes.includes(dialledAt(from))) return [];
-    this.#membership.addRoute(member, route);
-    if (!member.routes.includes(route)) return [];
-    member.dropRoute(route);
-    member.routes.unshift(route);
-    return [this.#pings.send(member, mine, now)];
+    const peer = this.#membership.findNode(idsOf(pong));
+    if (peer === undefined || peer.isUp || isPolledRoute(from)) return [];
+    const route = borrowedRoute(from, peer.id);
+    if (peer.routes.includes(route) || peer.routes.includes(dialledAt(from))) return [];
+    this.#membership.addRoute(peer, route);
+    if (!peer.routes.includes(route)) return [];
+    peer.dropRoute(route);
+    peer.routes.unshift(route);
+    return [this.#pings.send(peer, mine, now)];
   }
 
   /** An address that had led to this node now leads to another. One that is up needs no further address. */
   reclaim(from: string, pong: Ping, mine: Summary, now: Now): Output[] {
     if (pong.instance === this.#self.instance || this.#membership.findNode(idsOf(pong))?.isUp === true) return [];
-    const member = this.#membership.reclaim(from, now.wallMs);
-    return member === undefined ? [] : [this.#pings.send(member, mine, now)];
+    const peer = this.#membership.reclaim(from, now.wallMs);
+    return peer === undefined ? [] : [this.#pings.send(peer, mine, now)];
   }
 
   /** A node of another cluster answers at this address. Configured peers and known members are pinged again, so that a split stays visible. */

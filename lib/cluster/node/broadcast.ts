@@ -8,11 +8,11 @@
 import { MESSAGES, PUBLICATIONS_MAX, type Publication, type Publish, type PublishAck } from "../../core/wire/message.ts";
 import { isRecipient, NOBODY, type Recipients } from "../../core/wire/relay.ts";
 import type { Transport } from "../../core/wire/transport.ts";
-import type { ClusterMember } from "../replica/replica.ts";
+import type { Peer } from "../replica/replica.ts";
 
 export interface BroadcastDeps {
   readonly transport: Transport;
-  readonly members: () => readonly Pick<ClusterMember, "address" | "route" | "isUp" | "reads" | "id">[];
+  readonly peers: () => readonly Pick<Peer, "address" | "route" | "isUp" | "reads" | "id">[];
   /** To whom the peer is to forward this node's publications. */
   readonly recipientsAt?: (peer: string) => Recipients;
   readonly later: (run: () => void, afterMs: number) => { cancel(): void };
@@ -108,8 +108,8 @@ export class Broadcast {
     return undefined;
   }
 
-  #peers(): ReturnType<BroadcastDeps["members"]> {
-    return this.#deps.members().filter(({ isUp, reads }) => isUp && reads >= MESSAGES.publish.number);
+  #peers(): ReturnType<BroadcastDeps["peers"]> {
+    return this.#deps.peers().filter(({ isUp, reads }) => isUp && reads >= MESSAGES.publish.number);
   }
 
   #deliver({ publications, extras }: Publish): void {
@@ -155,7 +155,7 @@ export class Broadcast {
   }
 
   #sendNext(address: string, queue: PeerQueue): void {
-    const peer = this.#deps.members().find((member) => member.address === address);
+    const peer = this.#deps.peers().find((one) => one.address === address);
     if (queue.inFlight !== undefined || queue.waiting.length === 0 || peer === undefined) return;
     let count = 0;
     let bytes = 0;

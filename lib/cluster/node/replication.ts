@@ -24,7 +24,7 @@ export class NodeReplication implements Replication {
     const { placement, membership } = this.#replica;
     const now = this.#clock.now();
     const counts = [...placement.copies].flatMap(({ pusher }) => pusher.barrier(sinceMs, now, peers) ?? []);
-    if (counts.length === 0) return () => membership.members().filter(({ isUp }) => isUp).length;
+    if (counts.length === 0) return () => membership.peers().filter(({ isUp }) => isUp).length;
     this.#wake();
     // Partitions have different holders.
     return () => Math.min(...counts.map((count) => count()));

@@ -5,7 +5,7 @@ import { sameClaim, type Claim, type ElectionState } from "../../core/wire/heart
 import { sameSummary, type Heartbeat, type Summary } from "../../core/wire/message.ts";
 import type { Point } from "../../core/wire/point.ts";
 import type { CopyReport, VoterState } from "../../core/wire/voter-state.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import { Lag } from "./voters/lag.ts";
 
 /** A heartbeat that has not been answered yet. */
@@ -30,7 +30,7 @@ export function isVoting(peer: ElectionPeer): peer is Voting {
 }
 
 export class ElectionPeer {
-  readonly member: ClusterMember;
+  readonly member: Peer;
   readonly lag = new Lag();
   /** From its pings. Undefined if it runs without a primary, or has not answered. */
   options: PrimaryOptions | undefined;
@@ -64,7 +64,7 @@ export class ElectionPeer {
   /** Its data, when it reported its state. */
   #summary: Summary | undefined;
 
-  constructor(member: ClusterMember, failoverMs: number, sinceMs: number) {
+  constructor(member: Peer, failoverMs: number, sinceMs: number) {
     this.member = member;
     this.#failoverMs = failoverMs;
     this.#sinceMs = sinceMs;

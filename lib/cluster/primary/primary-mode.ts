@@ -11,7 +11,7 @@ import { sameClaim, type Claim } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat, Ping, PushAck } from "../../core/wire/message.ts";
 import { isUnder, type Point } from "../../core/wire/point.ts";
 import { REFUSED } from "../../core/wire/transport.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Announcer, type News } from "./announcer.ts";
 import type { ElectionDeps } from "./election-rules.ts";
@@ -29,7 +29,7 @@ export interface PrimaryModeDeps extends ElectionDeps {
   readonly nextExchange: () => number;
   readonly random: Random;
   /** Pings a member that is not up. */
-  readonly probe: (member: ClusterMember, now: Now) => Output[];
+  readonly probe: (member: Peer, now: Now) => Output[];
   /** A large write is partly applied. */
   readonly isWriting: () => boolean;
 }
@@ -54,7 +54,7 @@ export class PrimaryMode {
   readonly #startMs: number;
   /** The first connections of a process are slow, so until then silence does not count against a peer that has never answered. */
   readonly #warmMs: number;
-  readonly #byMember = new WeakMap<ClusterMember, ElectionPeer>();
+  readonly #byMember = new WeakMap<Peer, ElectionPeer>();
   /** When this node could last send heartbeats. None leaves a node whose disk hangs, so to its peers that is a pause too. */
   #activeMs: number;
   #nextBeatMs = -Infinity;
@@ -134,7 +134,7 @@ export class PrimaryMode {
   }
 
   /** With one history: whether the member's running process has stored this point, or a later one under the same claim. */
-  hasStored(member: ClusterMember, point: Point): boolean {
+  hasStored(member: Peer, point: Point): boolean {
     const peer = this.#byMember.get(member);
     return peer?.state?.instance === member.instance && isUnder(peer.point, point) && peer.point.position >= point.position;
   }
@@ -144,7 +144,7 @@ export class PrimaryMode {
     const { current, followed, serving, voters } = election;
     const peers = this.#peers(nowMs);
     const report = serving?.report(peers, nowMs) ?? followed?.state?.report;
-    const nodes = [this.#deps.self, ...this.#deps.membership.members()];
+    const nodes = [this.#deps.self, ...this.#deps.membership.peers()];
     return {
       name: options.name,
       failoverMs: options.failoverMs,
@@ -165,7 +165,7 @@ export class PrimaryMode {
     };
   }
 
-  onPing({ kind, extras }: Ping, member: ClusterMember, { monotonicMs }: Now): void {
+  onPing({ kind, extras }: Ping, member: Peer, { monotonicMs }: Now): void {
     // A first ping has no extras, whichever version sends it.
     if (kind === "ping" && extras === undefined) return;
     const peer = this.#peerOf(member, monotonicMs);
@@ -246,7 +246,7 @@ export class PrimaryMode {
     if (to === undefined) return this.election.handOver(ticket, undefined, monotonicMs);
     if ([self.name, self.address, self.id].includes(to) && this.election.serving !== undefined) return [answer(ticket)];
     const named = membership
-      .members()
+      .peers()
       .filter(({ name, id, routes, advertisedAddress }) => [name, id, advertisedAddress, ...routes].includes(to));
     const member = named.find(({ isUp }) => isUp) ?? named[0];
     if (member === undefined && this.election.serving !== undefined)
@@ -364,7 +364,7 @@ export class PrimaryMode {
   }
 
   #peers(nowMs: number): ElectionPeer[] {
-    return this.#deps.membership.members().flatMap((member) => (member.leadsToSelf ? [] : this.#peerOf(member, nowMs)));
+    return this.#deps.membership.peers().flatMap((member) => (member.leadsToSelf ? [] : this.#peerOf(member, nowMs)));
   }
 
   #peerAt(address: string, nowMs: number): ElectionPeer | undefined {
@@ -372,7 +372,7 @@ export class PrimaryMode {
     return member && this.#peerOf(member, nowMs);
   }
 
-  #peerOf(member: ClusterMember, nowMs: number): ElectionPeer {
+  #peerOf(member: Peer, nowMs: number): ElectionPeer {
     const peer = this.#byMember.get(member) ?? new ElectionPeer(member, this.options.failoverMs, Math.max(nowMs, this.#warmMs));
     this.#byMember.set(member, peer);
     return peer;

@@ -21,7 +21,7 @@ import { PUSH_ENTRIES_MAX, PushLog, type Batch, type LoggedChange } from "./push
 
 /** The part of the member list that the pusher needs. */
 export interface PushPeers {
-  members(): readonly PushPeer[];
+  targets(): readonly PushPeer[];
   /** Some members are reached only through a relay. */
   hasRelayed?(): boolean;
 }
@@ -170,7 +170,7 @@ export class Pusher {
 
   /** Read repair: pushes the key to one peer. */
   addFor(address: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
-    if (this.#peers.members().some((peer) => peer.address === address))
+    if (this.#peers.targets().some((peer) => peer.address === address))
       this.#append({ key, gone, isFor: (peer) => peer === address }, outputs);
   }
 
@@ -206,7 +206,7 @@ export class Pusher {
     this.hurry(peers, now, sinceMs);
     const { position } = this;
     const holds = ({ address, isUp }: PushPeer) => isUp && (this.#streams.get(address)?.confirmedSince(sinceMs) ?? -1) >= position;
-    return () => this.#peers.members().filter(holds).length;
+    return () => this.#peers.targets().filter(holds).length;
   }
 
   /** Opens a gap for one peer, or for all. For a node that must know that they also hold what it has not pushed. */
@@ -226,7 +226,7 @@ export class Pusher {
     const outputs: Output[] = [];
     for (const { key, entry } of this.#store.touches.unsent.splice(0)) this.add(key, entry.gone, outputs);
     this.stampChanges(now);
-    const members = this.#peers.members();
+    const members = this.#peers.targets();
     this.#recentMax = Math.min(members.length + 2, RECENT_MAX);
     for (const peer of this.#streams.keys()) if (!members.some(({ address, isUp }) => isUp && address === peer)) this.onPeerDown(peer);
     if (this.#options.rights?.()?.mayPush === false) this.#streams.clear();
@@ -303,7 +303,7 @@ export class Pusher {
   }
 
   #openStreams(): void {
-    for (const { address, isUp, instance } of this.#peers.members()) {
+    for (const { address, isUp, instance } of this.#peers.targets()) {
       if (!isUp || this.#streams.has(address)) continue;
       this.#streams.set(address, new PushStream(this.position, this.#lastChange, instance, this.#nextExchange));
     }

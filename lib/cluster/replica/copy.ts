@@ -12,7 +12,7 @@ import { CollectionSweep } from "../expiry/collection-sweep.ts";
 import { Horizons } from "../expiry/horizons.ts";
 import { RemovalProof } from "../expiry/removal-proof.ts";
 import type { Contacts } from "../membership/contacts.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Comparer } from "../repair/comparer.ts";
 import { Freeze } from "../repair/handoff.ts";
@@ -48,7 +48,7 @@ export interface CopyDeps {
 /** The other nodes that hold the partition. */
 export interface CopyPeers extends PushPeers, ReadPeers {
   /** The peers from which lost writes can be fetched again. */
-  sources(): readonly ClusterMember[];
+  sources(): readonly Peer[];
   /** To whom this node forwards what was new to it in a push. By default to nobody. */
   recipientsOf?(push: Push): Recipients;
   /** False for a node that is known to have no copy. */
@@ -68,7 +68,7 @@ export class Copy {
   readonly reads: Reads;
   readonly collectionSweep: CollectionSweep;
   /** The members that have changed this copy since the map was cleared, each with its process at that time. Undefined for a stranger. */
-  readonly senders = new Map<ClusterMember | undefined, string | undefined>();
+  readonly senders = new Map<Peer | undefined, string | undefined>();
   readonly #instance: string;
   readonly #membership: Membership;
   readonly #time: TimeExchange;
@@ -92,20 +92,20 @@ export class Copy {
     this.#membership = membership;
     this.#time = time;
     store.removals.limit(options);
-    store.peersReadTokenHashes = () => membership.members().every(({ readsTokenHashes }) => readsTokenHashes);
+    store.peersReadTokenHashes = () => membership.peers().every(({ readsTokenHashes }) => readsTokenHashes);
     this.sketches = new Sketches(store);
     this.#sketchBuilder = new SketchBuilder(this.sketches);
     this.scrubber = new Scrubber(store, this.sketches, now);
     const isHub = (peer: string): boolean => membership.find(peer)?.isHub === true;
     this.puller = new Puller(store, { ...options, isHub }, random, nextExchange, this.sketches);
-    this.postponement = new Postponement(store, options, () => membership.members().every(({ isUp }) => isUp));
+    this.postponement = new Postponement(store, options, () => membership.peers().every(({ isUp }) => isUp));
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
     this.pusher = new Pusher(store, peers, { ...options, instance: self.instance }, nextExchange);
     const horizons = new Horizons(contacts, now);
     this.#horizons = horizons;
     this.#proof = new RemovalProof({ store, contacts, horizons, peers, nextExchange, timeoutMs: options.copiesTimeoutMs });
-    const hasSpokes = () => membership.members().some(({ isSpoke }) => isSpoke);
+    const hasSpokes = () => membership.peers().some(({ isSpoke }) => isSpoke);
     this.collectionSweep = new CollectionSweep(store, this.#proof, options.pingEveryMs, hasSpokes);
     this.#sweeper = new Sweeper({ store, pusher: this.pusher, options, collections: this.collectionSweep, unswept, time });
     this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
@@ -143,7 +143,7 @@ export class Copy {
 
   /** The peers that are up, and may hold writes that are not on their way here. A hub does not push what it has from a repair. */
   peersAhead(now: Now): string[] {
-    const members = this.peers.members().flatMap(({ address }) => this.#membership.find(address) ?? []);
+    const members = this.peers.targets().flatMap(({ address }) => this.#membership.find(address) ?? []);
     return members
       .filter((member) => member.isUp && member.id !== "" && (member.isHub || this.#horizons.lagsBehind(member, now)))
       .map(({ address }) => address);
@@ -187,7 +187,7 @@ export class Copy {
   }
 
   /** A ping has shown whether the peer's copy is equal. `seen`: its context, if the ping has it. */
-  onCompared(member: ClusterMember, isEqual: boolean, now: Now, seen?: Context): void {
+  onCompared(member: Peer, isEqual: boolean, now: Now, seen?: Context): void {
     this.pusher.onCompared(member, isEqual);
     if (isEqual) this.postponement.onVerified(member.address, now);
     if (isEqual) this.#horizons.onEqual(member);

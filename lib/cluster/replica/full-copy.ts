@@ -6,7 +6,7 @@ import type { Steps } from "../../core/steps.ts";
 import type { Store } from "../../core/store/store.ts";
 import { sameSummary, type Ping, type Summary } from "../../core/wire/message.ts";
 import { EVERYBODY, NOBODY } from "../../core/wire/relay.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import { Copy, type CopyPeers } from "./copy.ts";
 import type { Input } from "./input.ts";
 import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
@@ -93,12 +93,12 @@ export class FullCopy implements Placement {
     return this.copy;
   }
 
-  peersHolding(): readonly ClusterMember[] {
-    return this.#node.membership.members();
+  peersHolding(): readonly Peer[] {
+    return this.#node.membership.peers();
   }
 
-  peersServing(): readonly ClusterMember[] {
-    return this.#node.membership.members();
+  peersServing(): readonly Peer[] {
+    return this.#node.membership.peers();
   }
 
   step(_input: Input, sender: string | undefined, now: Now, dispatch: () => Output[]): Output[] {
@@ -144,7 +144,7 @@ export class FullCopy implements Placement {
     return message.kind === "bundle" || message.kind === "bundle-answer" ? [] : this.copy.onMessage(message, from, now);
   }
 
-  onPing(ping: Ping, member: ClusterMember, now: Now): Output[] {
+  onPing(ping: Ping, member: Peer, now: Now): Output[] {
     const why = ping.extras?.ring === undefined ? undefined : `that node is partitioned and this one is not. ${LAYOUT_ADVICE}`;
     this.copy.puller.onPing(member.address, ping.extras?.isCatchingUp === true, now);
     if (ping.extras?.isPushing === true || this.copy.pusher.isSlowTo(member.address, now)) this.copy.onSlowPush(member.address, now);
@@ -176,7 +176,7 @@ export class FullCopy implements Placement {
     return this.#leave.withHandoff(withPingExtras(outputs, extrasOf));
   }
 
-  #receiverOf(output: PingOutput, input: Input): ClusterMember | undefined {
+  #receiverOf(output: PingOutput, input: Input): Peer | undefined {
     const { membership } = this.#node;
     if (output.type === "send") return membership.find(output.to);
     return input.type === "message" ? membership.findNode({ id: input.message.extras?.id ?? "", instance: "" }) : undefined;
@@ -187,7 +187,7 @@ export class FullCopy implements Placement {
   }
 
   /** A peer that was down probably lacks more than this node, so the jitter gives it time to start its repair first. */
-  onDiffers(member: ClusterMember, summary: Summary, isFirst: boolean, now: Now): void {
+  onDiffers(member: Peer, summary: Summary, isFirst: boolean, now: Now): void {
     if (!isFirst && this.copy.postponement.explains(member.address, now)) return;
     this.copy.puller.schedule(member.address, isFirst && !member.wasMet, now, summary);
   }
@@ -214,12 +214,12 @@ export class FullCopy implements Placement {
 }
 
 function allMembers({ membership, members }: PlacementDeps): CopyPeers {
-  const nodeCount = () => 1 + membership.members().length + members.relays.remote.length;
+  const nodeCount = () => 1 + membership.peers().length + members.relays.remote.length;
   return {
-    members: () => members.neighbours.members(),
-    sources: () => membership.members(),
+    targets: () => members.neighbours.peers(),
+    sources: () => membership.peers(),
     // A peer without a summary only supports the base protocol.
-    readable: () => membership.members().filter(({ isUp, summary }) => isUp && summary !== undefined),
+    readable: () => membership.peers().filter(({ isUp, summary }) => isUp && summary !== undefined),
     nodeCount,
     mayHold: () => true,
     describeNodes: () => `this node knows of ${nodeCount()}`,

@@ -8,7 +8,7 @@
 import type { LeaveResult, Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Ping } from "../../core/wire/message.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { Freeze } from "../repair/handoff.ts";
 import type { Puller } from "../repair/puller.ts";
@@ -30,7 +30,7 @@ export interface LeaveDeps {
 export class Leave {
   readonly #deps: LeaveDeps;
   /** The members that can issue receipts, each with its own mark while it is leaving. Versions up to 0.2.0 cannot. */
-  readonly #marks = new WeakMap<ClusterMember, string | undefined>();
+  readonly #marks = new WeakMap<Peer, string | undefined>();
   #deadlineMs = 0;
 
   constructor(deps: LeaveDeps) {
@@ -61,10 +61,10 @@ export class Leave {
   onTick(now: Now): Output[] {
     if (!this.#isWaiting) return [];
     const obstacle = this.#obstacle(now);
-    return obstacle === undefined ? this.#deps.peers.pingIdle(this.#deps.members.neighbours.members(), now) : this.#stay(obstacle);
+    return obstacle === undefined ? this.#deps.peers.pingIdle(this.#deps.members.neighbours.peers(), now) : this.#stay(obstacle);
   }
 
-  onPing({ extras }: Ping, member: ClusterMember, now: Now): Output[] {
+  onPing({ extras }: Ping, member: Peer, now: Now): Output[] {
     const { freeze, peers, puller } = this.#deps;
     // A first ping has no extras, whichever version sends it (net/transport/frame-request.ts).
     if (extras === undefined) return [];
@@ -95,7 +95,7 @@ export class Leave {
 
   /** Why waiting is pointless. If all candidates are leaving, the one with the lowest mark stays and becomes the holder for the others. */
   #obstacle({ monotonicMs }: Now): Exclude<LeaveResult, "left"> | undefined {
-    const up = this.#deps.membership.members().filter(({ isUp }) => isUp);
+    const up = this.#deps.membership.peers().filter(({ isUp }) => isUp);
     const marks = up.filter((member) => this.#marks.has(member)).map((member) => this.#marks.get(member));
     if (up.length === 0) return "no-member-up";
     if (marks.length === 0) return "members-too-old";

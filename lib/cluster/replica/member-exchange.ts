@@ -16,13 +16,13 @@ import { Contacts } from "../membership/contacts.ts";
 import type { DiscoveredNode } from "../membership/discovery.ts";
 import { ListGossip } from "../membership/list-gossip.ts";
 import { MemberList } from "../membership/member-list.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import { idsOf, type Membership } from "../membership/membership.ts";
 import { Neighbourhood, neighboursOf } from "../membership/neighbours.ts";
 import type { PingerOptions, Self } from "../membership/ping-sender.ts";
 import type { GossipView } from "../membership/pinger.ts";
 import type { RefusedNode } from "../membership/refusals.ts";
-import { memberOfRow, Relays } from "../membership/relays.ts";
+import { peerOfRow, Relays } from "../membership/relays.ts";
 import { whyReplaced } from "../membership/replacement.ts";
 import { adoptAbilities, changesIn, restoreMembers, restoreSupport, rowToSave } from "../membership/restore.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
@@ -80,7 +80,7 @@ export class MemberExchange implements GossipView {
   readonly #memberList: MemberList;
   readonly #configured: ConfiguredAddresses;
   readonly #gossip: ListGossip;
-  readonly #otherLayouts = new WeakMap<ClusterMember, string | undefined>();
+  readonly #otherLayouts = new WeakMap<Peer, string | undefined>();
   /** The ping that is being answered. */
   #currentPing: Ping | undefined;
   /** The state at the last `members-changed` event. */
@@ -97,7 +97,7 @@ export class MemberExchange implements GossipView {
     this.#identity = new ClusterIdentity(cluster, remembered?.cluster, deps.isNew());
     // A folder under a new name and without peers may be a copy, so it must not contact the original's members. If it is a real member,
     // they will contact it.
-    const mayBeCopy = cluster !== "" && cluster !== remembered?.cluster.name && deps.membership.members().length === 0;
+    const mayBeCopy = cluster !== "" && cluster !== remembered?.cluster.name && deps.membership.peers().length === 0;
     const rows = remembered?.members ?? pings.backedUp?.map(rowFromBackup) ?? [];
     const kept = mayBeCopy ? rows.filter(isFromBackup) : rows;
     this.#memberList = new MemberList(() => deps.self, joins || deps.peering.staysMember, kept, now.wallMs);
@@ -131,14 +131,14 @@ export class MemberExchange implements GossipView {
 
   /** The members that are up but divide the keys differently, so that this node exchanges no data with them. */
   get otherLayouts(): readonly { readonly peer: string; readonly why: string }[] {
-    return this.#deps.membership.members().flatMap((member) => {
+    return this.#deps.membership.peers().flatMap((member) => {
       const why = this.#otherLayouts.get(member);
       return member.isUp && why !== undefined ? { peer: member.address, why } : [];
     });
   }
 
   /** `why`: how the member's layout differs; undefined if it does not. A first ping has no extras, so it shows nothing. */
-  noteLayout(member: ClusterMember, { kind, extras }: Ping, why: string | undefined): Output[] {
+  noteLayout(member: Peer, { kind, extras }: Ping, why: string | undefined): Output[] {
     if ((kind === "ping" && extras === undefined) || this.#otherLayouts.get(member) === why) return [];
     this.#otherLayouts.set(member, why);
     if (why === undefined) return [];
@@ -260,7 +260,7 @@ export class MemberExchange implements GossipView {
   hasJoined(id: string, address = ""): boolean {
     if (id !== "" || this.hasRelays) return this.#memberList.find(id)?.hasJoined === true;
     const rows = this.#memberList.saved.filter((row) => row.belongs === "here" && row.hasJoined && row.addresses.includes(address));
-    return rows.some((row) => memberOfRow(this.#deps.membership, row)?.id === "");
+    return rows.some((row) => peerOfRow(this.#deps.membership, row)?.id === "");
   }
 
   takeDials(now: Now): string[] {
@@ -271,14 +271,14 @@ export class MemberExchange implements GossipView {
     return this.#gossip.isUp(id, now);
   }
 
-  isSeenElsewhere({ id, lastSeenMs }: ClusterMember): boolean {
+  isSeenElsewhere({ id, lastSeenMs }: Peer): boolean {
     return this.#gossip.liveness.lastSeenMs(id) > lastSeenMs;
   }
 
   /** The peers that get an extra ping on the next tick, so that changes spread quickly. */
-  takeBehind(): ClusterMember[] {
+  takeBehind(): Peer[] {
     const uninformed = this.relays.uninformed(this.neighbours.isDependent);
-    const idle = this.#deps.membership.members().filter(({ id, ping }) => this.isPinged(id) && ping === undefined);
+    const idle = this.#deps.membership.peers().filter(({ id, ping }) => this.isPinged(id) && ping === undefined);
     return idle.filter(({ id, isUp }) => uninformed.has(id) || (isUp && this.#gossip.takeIsBehind(id, this.cluster.ids)));
   }
 
@@ -286,7 +286,7 @@ export class MemberExchange implements GossipView {
    * The member is up. Until the cluster has an id, only the member list records which nodes belong together, so it is saved immediately
    * instead of on the next tick. Configured peers are known after a crash anyway.
    */
-  onUp({ listed }: ClusterMember): Output[] {
+  onUp({ listed }: Peer): Output[] {
     this.admission.onUp();
     this.relays.onChange();
     return listed || this.#identity.hasId ? [] : this.#announceIfChanged();
@@ -298,7 +298,7 @@ export class MemberExchange implements GossipView {
   }
 
   /** The member has stopped responding to this node. */
-  onDown({ id }: ClusterMember, why: string, { monotonicMs }: Now): void {
+  onDown({ id }: Peer, why: string, { monotonicMs }: Now): void {
     this.relays.onChange();
     // That a spoke cannot dial a member says nothing about that member.
     const isEvidence = id !== "" && this.isPinged(id) && !this.neighbours.isDependent;
@@ -405,7 +405,7 @@ export class MemberExchange implements GossipView {
   #removeGone(now: Now): Output[] {
     const { membership } = this.#deps;
     const outputs: Output[] = [];
-    for (const member of membership.members()) {
+    for (const member of membership.peers()) {
       const row = member.id === "" ? undefined : this.#memberList.find(member.id);
       if (row === undefined) continue;
       // Another node now runs at a replaced member's address. If the address is configured, keep it in order to meet that node.
@@ -420,7 +420,7 @@ export class MemberExchange implements GossipView {
     return outputs;
   }
 
-  #remove(member: ClusterMember): void {
+  #remove(member: Peer): void {
     this.#configured.onGone(member);
     this.#deps.membership.remove(member);
   }

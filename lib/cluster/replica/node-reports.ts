@@ -5,7 +5,7 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { NodeReport } from "../../core/wire/extras.ts";
 import type { Ping } from "../../core/wire/message.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import { withPingExtras } from "./ping-extras.ts";
 
 /** Bounds the reports of nodes that have pinged this one without becoming members. */
@@ -16,14 +16,14 @@ export class NodeReports {
   /** By node id, least recently received first. */
   readonly #received = new Map<string, NodeReport & { readonly instance: string }>();
   /** The process and the report version of the last extra ping to each member. */
-  readonly #announced = new WeakMap<ClusterMember, string>();
+  readonly #announced = new WeakMap<Peer, string>();
 
   set(text: string): void {
     if (text !== this.#own?.text) this.#own = { version: (this.#own?.version ?? 0) + 1, text };
   }
 
   /** The member's latest report. Undefined if it has sent none since this node started, or has restarted without one. */
-  of({ id }: Pick<ClusterMember, "id">): string | undefined {
+  of({ id }: Pick<Peer, "id">): string | undefined {
     return this.#received.get(id)?.text;
   }
 
@@ -39,7 +39,7 @@ export class NodeReports {
   }
 
   /** The members to ping now, so that a changed report does not wait for the next round. */
-  takeUninformed(members: readonly ClusterMember[]): ClusterMember[] {
+  takeUninformed(members: readonly Peer[]): Peer[] {
     const own = this.#own;
     if (own === undefined) return [];
     return members.filter((member) => {

@@ -11,7 +11,7 @@ import { NOBODY, type Recipients } from "../../core/wire/relay.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { DiscoveredNode } from "../membership/discovery.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { PingerOptions } from "../membership/ping-sender.ts";
 import { Pinger, type PingResult } from "../membership/pinger.ts";
@@ -25,7 +25,7 @@ import type { OlderPeers } from "./older-peers.ts";
 export interface DataListener {
   summary(): Summary;
   /** The member's summary has differed for long enough. `isFirst`: it has just come up. */
-  onDiffers(member: ClusterMember, summary: Summary, isFirst: boolean, now: Now): void;
+  onDiffers(member: Peer, summary: Summary, isFirst: boolean, now: Now): void;
   /** Starts a repair if one is due. */
   startRepair(now: Now): Output[];
   onInSync(peer: string): void;
@@ -62,7 +62,7 @@ export class PeerPings {
   nameOf(from: string, { extras }: Message): string {
     const { membership } = this.#deps;
     const known = extras?.id === undefined ? undefined : membership.findNode({ id: extras.id, instance: "" });
-    const member = known ?? membership.find(from) ?? membership.members().find(({ advertisedAddress }) => advertisedAddress === from);
+    const member = known ?? membership.find(from) ?? membership.peers().find(({ advertisedAddress }) => advertisedAddress === from);
     return member?.address ?? from;
   }
 
@@ -98,28 +98,28 @@ export class PeerPings {
 
   /** Leaves the cluster and notifies the members. */
   leave(now: Now): Output[] {
-    return [...this.#deps.members.leave(), ...this.#pinger.pingThese(this.#deps.membership.members(), this.#summary(), now)];
+    return [...this.#deps.members.leave(), ...this.#pinger.pingThese(this.#deps.membership.peers(), this.#summary(), now)];
   }
 
   /** Pings these members now, except those with an unanswered ping: a new one would void the answer that is on its way. */
-  pingIdle(members: readonly ClusterMember[], now: Now): Output[] {
+  pingIdle(members: readonly Peer[], now: Now): Output[] {
     const idle = members.filter(({ ping }) => ping === undefined);
     return this.#pinger.pingThese(idle, this.#summary(), now);
   }
 
-  probe(member: ClusterMember, now: Now): Output[] {
+  probe(member: Peer, now: Now): Output[] {
     return this.#deps.members.hasLeft ? [] : this.#pinger.probe(member, this.#summary(), now);
   }
 
   setReport(text: string, now: Now): Output[] {
     this.reports.set(text);
-    const members = this.reports.takeUninformed(this.#deps.membership.members());
-    return members.length === 0 ? [] : this.pingIdle(members, now);
+    const peers = this.reports.takeUninformed(this.#deps.membership.peers());
+    return peers.length === 0 ? [] : this.pingIdle(peers, now);
   }
 
   forget(id: string, address: string, now: Now): Output[] {
     return this.#withConsequences(
-      [...this.#deps.members.forget(id, address, now), ...this.#pinger.pingThese(this.#deps.membership.members(), this.#summary(), now)],
+      [...this.#deps.members.forget(id, address, now), ...this.#pinger.pingThese(this.#deps.membership.peers(), this.#summary(), now)],
       now,
     );
   }
@@ -208,7 +208,7 @@ export class PeerPings {
   }
 
   /** Undefined leaves it to the peer, which forwards a push to all its neighbours in a large cluster. */
-  #recipientsAt(peer: ClusterMember | undefined): Recipients | undefined {
+  #recipientsAt(peer: Peer | undefined): Recipients | undefined {
     const { neighbours, relays } = this.#deps.members;
     if (peer === undefined || neighbours.isSparse) return undefined;
     const recipients = relays.recipientsAt(peer);

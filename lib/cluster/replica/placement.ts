@@ -11,7 +11,7 @@ import type { Now, StorageBatch, StorageReader } from "../../core/ports.ts";
 import type { Message, Ping, Summary } from "../../core/wire/message.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { Steps } from "../../core/steps.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import type { Copy, CopyDeps } from "./copy.ts";
 import type { Identity } from "./identity.ts";
 import type { Input } from "./input.ts";
@@ -101,9 +101,9 @@ export interface Placement extends DataListener {
   /** Undefined if this node has no copy of the key's partition. */
   copyOf(key: EntryKey): Copy | undefined;
   /** The peers that should have the key. */
-  peersHolding(key: EntryKey): readonly ClusterMember[];
+  peersHolding(key: EntryKey): readonly Peer[];
   /** The peers from which the key can be repaired, best first. */
-  peersServing(key: EntryKey): readonly ClusterMember[];
+  peersServing(key: EntryKey): readonly Peer[];
   /** Runs one step of the replica. `sender`: the peer, if the input is a message. */
   step(input: Input, sender: string | undefined, now: Now, dispatch: () => Output[]): Output[];
   /** Whether background work needs another `continue`. */
@@ -113,7 +113,7 @@ export interface Placement extends DataListener {
   onInput(input: DataInput, now: Now): Output[];
   onMessage(message: DataMessage, from: string, now: Now): Output[];
   /** Called after the ping or pong has been handled, if its sender is a member that is up. */
-  onPing(ping: Ping, member: ClusterMember, now: Now): Output[];
+  onPing(ping: Ping, member: Peer, now: Now): Output[];
   onTick(now: Now): Output[];
   /** Adds this placement's fields to outgoing pings and pongs. `input`: the one that has caused them. */
   withExtras(outputs: Output[], now: Now, input: Input): Output[];

@@ -19,7 +19,7 @@ import type { Output, Held } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { heldDots } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import { RELAYED_DO_NOT_COUNT, type Pusher } from "../push/pusher.ts";
 import { refusedOf } from "../repair/puller.ts";
 import { rejectClient } from "./operations.ts";
@@ -37,7 +37,7 @@ export interface ReadsOptions {
 
 export interface ReadPeers {
   /** The peers that are up and can answer reads. */
-  readable(): readonly ClusterMember[];
+  readable(): readonly Peer[];
   /** The largest possible quorum, including this node. */
   nodeCount(): number;
   /** A clause for error messages that ends with that number. */

@@ -6,16 +6,16 @@ import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Summary } from "../../core/wire/message.ts";
 import type { CopyReport } from "../../core/wire/ring-report.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import type { PushPeer } from "../push/pusher.ts";
 import { Copy, type CopyDeps, type CopyPeers } from "../replica/copy.ts";
 
 /** A member that receives the pushes of one partition. */
 class PushTarget implements PushPeer {
-  readonly member: ClusterMember;
+  readonly member: Peer;
   readonly address: string;
 
-  constructor(member: ClusterMember) {
+  constructor(member: Peer) {
     this.member = member;
     this.address = member.address;
   }
@@ -37,7 +37,7 @@ class PushTarget implements PushPeer {
 class PartitionPeers implements CopyPeers {
   open: readonly PushTarget[] = [];
   /** The peers whose copies are ready. */
-  ready: readonly ClusterMember[] = [];
+  ready: readonly Peer[] = [];
   holders = 1;
   /** The ids of the nodes that have no assignment, and have reported no copy. Any other node may be a former holder. */
   outsiders: ReadonlySet<string> = new Set();
@@ -46,15 +46,15 @@ class PartitionPeers implements CopyPeers {
     return !this.outsiders.has(id);
   }
 
-  members(): readonly PushTarget[] {
+  targets(): readonly PushTarget[] {
     return this.open;
   }
 
-  sources(): readonly ClusterMember[] {
+  sources(): readonly Peer[] {
     return this.ready;
   }
 
-  readable(): readonly ClusterMember[] {
+  readable(): readonly Peer[] {
     return this.ready;
   }
 
@@ -81,7 +81,7 @@ export class RingCopy extends Copy {
   }
 
   /** Keeps the queues of the members that remain, and discards the others. */
-  setPushTargets(members: readonly ClusterMember[]): void {
+  setPushTargets(members: readonly Peer[]): void {
     const before = this.peers.open;
     for (const { member } of before) if (!members.includes(member)) this.pusher.onPeerDown(member.address);
     this.peers.open = members.map((member) => before.find((target) => target.member === member) ?? new PushTarget(member));

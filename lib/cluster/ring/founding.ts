@@ -39,7 +39,7 @@ export function whyNotFounding(
   live: readonly RingPeer[],
 ): string | undefined {
   const reported = new Set(live.map(({ member }) => member));
-  const silent = membership.members().filter((member) => !reported.has(member) && !member.leadsToSelf);
+  const silent = membership.peers().filter((member) => !reported.has(member) && !member.leadsToSelf);
   const addresses = silent.map(({ address }) => address).join(", ");
   if (silent.length > 0) return `it waits for ${addresses} to answer and to run with --copies; start what is missing, or forget it`;
   if (members.admission.isWaiting) return "it waits for another member";

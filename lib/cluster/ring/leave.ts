@@ -55,7 +55,7 @@ export class RingLeave {
 
   #obstacle(table: Table | undefined, zones: Zones, live: readonly RingPeer[]): Obstacle | undefined {
     const { self, membership } = this.#node;
-    if (!membership.members().some(({ isUp }) => isUp)) return "no-member-up";
+    if (!membership.peers().some(({ isUp }) => isUp)) return "no-member-up";
     if (table === undefined) return this.#stores.held().length === 0 ? undefined : "no-member-up";
     if (table.nodes.every(({ id }) => id === self.id)) return live.length === 0 ? "no-member-up" : "all-leaving";
     const { holders } = withoutNode(table, self.id, zones);

@@ -3,13 +3,13 @@ import type { Partition } from "../../core/data/placement.ts";
 import type { Extras } from "../../core/wire/extras.ts";
 import type { Ping } from "../../core/wire/message.ts";
 import type { CopyReport, RingReport } from "../../core/wire/ring-report.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { Layout } from "./layout.ts";
 import type { NodeId } from "./table.ts";
 
 export interface RingPeer {
-  readonly member: ClusterMember;
+  readonly member: Peer;
   readonly id: NodeId;
   readonly instance: string;
   /** The address that the peer advertises. */
@@ -27,7 +27,7 @@ export interface RingPeer {
 export class RingPeers {
   readonly #membership: Membership;
   readonly #layout: Layout;
-  readonly #byMember = new Map<ClusterMember, RingPeer>();
+  readonly #byMember = new Map<Peer, RingPeer>();
 
   constructor(membership: Membership, layout: Layout) {
     this.#membership = membership;
@@ -36,19 +36,19 @@ export class RingPeers {
 
   /** The peers that are up, and whose running process has reported. */
   get live(): RingPeer[] {
-    return this.#membership.members().flatMap((member) => (member.isUp && this.of(member)) || []);
+    return this.#membership.peers().flatMap((member) => (member.isUp && this.of(member)) || []);
   }
 
   /** The peers of this ring, including those that are down. */
   get known(): RingPeer[] {
-    return this.#membership.members().flatMap((member) => {
+    return this.#membership.peers().flatMap((member) => {
       const peer = this.of(member);
       return peer !== undefined && this.#layout.isSameRing(peer.report) ? peer : [];
     });
   }
 
   /** The last report of the member's latest process, even if it is down. */
-  of(member: ClusterMember | undefined): RingPeer | undefined {
+  of(member: Peer | undefined): RingPeer | undefined {
     const peer = member && this.#byMember.get(member);
     return peer?.instance === member?.instance ? peer : undefined;
   }
@@ -58,7 +58,7 @@ export class RingPeers {
   }
 
   /** Returns undefined if a later report has already arrived. */
-  receive(member: ClusterMember, { instance, address, extras }: Ping, report: RingReport): RingPeer | undefined {
+  receive(member: Peer, { instance, address, extras }: Ping, report: RingReport): RingPeer | undefined {
     if ((this.of(member)?.report.number ?? -1) > report.number) return undefined;
     const copies: CopyReport[] = [];
     for (const copy of report.copies) copies[copy.partition] = copy;
@@ -69,14 +69,14 @@ export class RingPeers {
     return peer;
   }
 
-  remove(member: ClusterMember): void {
+  remove(member: Peer): void {
     this.#byMember.delete(member);
   }
 
   /** Removes the reports of former members. */
   prune(): void {
-    const members = new Set(this.#membership.members());
-    for (const member of this.#byMember.keys()) if (!members.has(member)) this.#byMember.delete(member);
+    const peers = new Set(this.#membership.peers());
+    for (const member of this.#byMember.keys()) if (!peers.has(member)) this.#byMember.delete(member);
   }
 }
 

@@ -10,7 +10,7 @@ import type { PartitionStores } from "../../core/partitions/partition-stores.ts"
 import type { Now, StorageReader } from "../../core/ports.ts";
 import type { Steps } from "../../core/steps.ts";
 import type { Ping, Summary } from "../../core/wire/message.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import type { Input } from "../replica/input.ts";
 import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan } from "../replica/placement.ts";
 import type { WriteInput } from "../replica/write.ts";
@@ -105,7 +105,7 @@ export class Ring implements Placement {
     return message.kind === "push" ? [{ type: "reply", message: refusalOf(message) }] : [];
   }
 
-  onPing(ping: Ping, member: ClusterMember, now: Now): Output[] {
+  onPing(ping: Ping, member: Peer, now: Now): Output[] {
     return this.#reports.receive(ping, member, now);
   }
 
@@ -185,7 +185,7 @@ export class Ring implements Placement {
   }
 
   /** The peers that serve the partition now, best first. */
-  serversOf(partition: Partition): ClusterMember[] {
+  serversOf(partition: Partition): Peer[] {
     return rankServers(this.table, this.#reconciler.live, partition);
   }
 
@@ -193,14 +193,14 @@ export class Ring implements Placement {
     return this.#parts.copies.get(this.stores.partitionOf(key));
   }
 
-  peersServing(key: EntryKey): ClusterMember[] {
+  peersServing(key: EntryKey): Peer[] {
     return this.serversOf(this.stores.partitionOf(key));
   }
 
   /** Those that are assigned the key's partition or have a copy of it; without a table, all. */
-  peersHolding(key: EntryKey): ClusterMember[] {
+  peersHolding(key: EntryKey): Peer[] {
     const copies = this.partition(this.stores.partitionOf(key))?.copies;
-    return this.#parts.node.membership.members().filter((member) => copies?.some(({ id }) => id === member.id) !== false);
+    return this.#parts.node.membership.peers().filter((member) => copies?.some(({ id }) => id === member.id) !== false);
   }
 
   /** Undefined without a table. */

@@ -5,7 +5,7 @@ import type { RepairProgress } from "../../core/interface/output.ts";
 import type { CopyState } from "../../core/partitions/partition-stores.ts";
 import { COPIES_MAX, allPartitions } from "../../core/partitions/slots.ts";
 import type { Now } from "../../core/ports.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import type { Peer } from "../membership/peer.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
 import type { Copies } from "./copies.ts";
 import { whyNotFounding } from "./founding.ts";
@@ -89,7 +89,7 @@ export function viewRing({ node, stores, layout, peers, copies, moves, leave }: 
 }
 
 /** The peers that serve the partition now, best first: responsive before slow, holders before sources, then in the order of the table. */
-export function rankServers(table: Table | undefined, live: readonly RingPeer[], partition: Partition): ClusterMember[] {
+export function rankServers(table: Table | undefined, live: readonly RingPeer[], partition: Partition): Peer[] {
   const holders = table?.holders[partition] ?? [];
   const rankOf = ({ id, member }: RingPeer) =>
     (member.status === "alive" ? 0 : 2 * COPIES_MAX) + (holders.includes(id) ? holders.indexOf(id) : COPIES_MAX);
@@ -114,7 +114,7 @@ export function viewPartition(
       return { id, name: self.name, address: self.address, isSelf: true, isUp: true, isAssigned, ...figures };
     }
     const peer = known.find((one) => one.id === id);
-    const member: ClusterMember | undefined = peer?.member ?? membership.findNode({ id, instance: "" });
+    const member: Peer | undefined = peer?.member ?? membership.findNode({ id, instance: "" });
     const { state, root, count = 0, keyCount = 0, siblingCount = 0 } = peer?.copies[partition] ?? {};
     const address = member?.currentAddress ?? table.nodes.find((one) => one.id === id)!.address;
     const figures = { state, root, count, keyCount, siblingCount, duplicates: peer?.duplicates?.get(partition) };

@@ -12,7 +12,7 @@ export const FAILOVER_MS = 3_000;
 
 export interface NamedNode {
   readonly name: string;
-  /** A peer's `ClusterMember.address`, or the address that this node advertises. */
+  /** A peer's `Peer.address`, or the address that this node advertises. */
   readonly address: string;
 }
 

@@ -184,7 +184,7 @@ function nodesOf({ name: ownName, replica, allAreKnown }: AgreementDeps): Omit<N
     ownId,
     peers: () =>
       replica.membership
-        .members()
+        .peers()
         .filter(({ leadsToSelf }) => !leadsToSelf)
         .map((member) => ({
           id: formatIncarnation(member.id),
@@ -192,7 +192,7 @@ function nodesOf({ name: ownName, replica, allAreKnown }: AgreementDeps): Omit<N
           isUp: member.isUp,
           report: reportOf(member),
         })),
-    hasTriedAll: () => allAreKnown() && replica.membership.members().every(({ status }) => status !== "unknown"),
+    hasTriedAll: () => allAreKnown() && replica.membership.peers().every(({ status }) => status !== "unknown"),
     goneIds: () => new Set(replica.members.rows.flatMap(({ id, belongs }) => (belongs === "here" ? [] : formatIncarnation(id)))),
     nameOf: (wanted) => (wanted === ownId() ? ownName : replica.members.rows.find(({ id }) => formatIncarnation(id) === wanted)?.name),
   };

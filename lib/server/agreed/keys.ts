@@ -84,7 +84,7 @@ export function withoutEtcd({ agreedPlan, agreement, replica, kv, clock, fail }:
   let hasFailed = false;
   // A prefix cannot become active without its members, so this only stops a node that joins later or has lost its folder.
   const checkPeers = (): void => {
-    for (const member of replica.membership.members()) {
+    for (const member of replica.membership.peers()) {
       const text = replica.reportOf(member);
       const states = text === undefined ? undefined : parsePrefixReport(parseReport(text).prefixes)?.states;
       const [prefix] = states?.find(([, state]) => state === "active") ?? [];

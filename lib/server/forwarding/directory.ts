@@ -29,7 +29,7 @@ export function clientAddressOf({ peerPort, peerHostname, hostname = "localhost"
 /** `localAddress` is the address of this machine to which the client has connected. */
 export async function routesOf(deps: DirectoryDeps, total: number, localAddress: string | undefined): Promise<RingRoutes> {
   const { replica, servers, clientAddress } = deps;
-  const peers = replica.membership.members().flatMap((member) => (member.isUp ? servers.peerOf(member) : []));
+  const peers = replica.membership.peers().flatMap((member) => (member.isUp ? servers.peerOf(member) : []));
   const isOnePort = clientAddress.hostname === undefined && clientAddress.port === undefined;
   const late = pause(ADDRESS_MS, undefined, { ref: false });
   // A peer that does not answer is assumed to be set up like this node, if that says enough.

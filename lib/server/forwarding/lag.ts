@@ -3,7 +3,7 @@
  * and has repaired from the other holders. It says so on its pings, and all nodes use it last, including itself.
  */
 import type { Node } from "../../cluster/node/node.ts";
-import type { ClusterMember } from "../../cluster/replica/replica.ts";
+import type { Peer } from "../../cluster/replica/replica.ts";
 import { ringOf, type Ring } from "../../cluster/ring/ring.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Log } from "../../core/ports.ts";
@@ -36,7 +36,7 @@ export function lagOf(deps: LagDeps): Lag | undefined {
 export class Lag implements NodePart {
   readonly #deps: LagDeps;
   readonly #ring: Ring;
-  readonly #reports = new WeakMap<ClusterMember, { readonly text: string | undefined; readonly isLagging: boolean }>();
+  readonly #reports = new WeakMap<Peer, { readonly text: string | undefined; readonly isLagging: boolean }>();
   #state: State = { kind: "current" };
   #hasLagged = false;
 
@@ -46,7 +46,7 @@ export class Lag implements NodePart {
   }
 
   /** Without a member: whether this node lags. */
-  isLagging(member?: ClusterMember): boolean {
+  isLagging(member?: Peer): boolean {
     if (member === undefined) return this.#state.kind !== "current";
     const text = this.#deps.node.replica.reportOf(member);
     if (this.#reports.get(member)?.text !== text)

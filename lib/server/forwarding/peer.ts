@@ -1,5 +1,5 @@
 /** Another node, as the target of calls. */
-import type { ClusterMember } from "../../cluster/replica/replica.ts";
+import type { Peer } from "../../cluster/replica/replica.ts";
 import { decodeForwarded } from "../../api/commands/routing/forwarded.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import { isBinaryKey } from "../../core/data/reserved-keys.ts";
@@ -33,7 +33,7 @@ interface PrimaryLink {
 }
 
 export class ForwardingPeer {
-  readonly member: ClusterMember;
+  readonly member: Peer;
   readonly #client: OnceClient;
   readonly #primary: PrimaryLink | undefined;
   readonly #queues: Readonly<Record<"reads" | "writes" | "scripts" | "polls", RequestQueue>>;
@@ -44,7 +44,7 @@ export class ForwardingPeer {
   #failedMs = -Infinity;
   #address: { readonly instance: string; readonly asked: Promise<ClientAddress | undefined> } | undefined;
 
-  constructor(member: ClusterMember, client: OnceClient, primary?: PrimaryLink) {
+  constructor(member: Peer, client: OnceClient, primary?: PrimaryLink) {
     const queue = (idleMs: number, lingerMs = 0) =>
       new RequestQueue((calls) => this.#send(calls, idleMs + (primary?.holdsMs ?? 0)), lingerMs);
     this.#queues = {

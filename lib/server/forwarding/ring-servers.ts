@@ -1,5 +1,5 @@
 /** Chooses the node that answers for a partition, and goes on to the next one as long as that is safe. */
-import type { ClusterMember } from "../../cluster/replica/replica.ts";
+import type { Peer } from "../../cluster/replica/replica.ts";
 import type { Ring } from "../../cluster/ring/ring.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -42,7 +42,7 @@ export class RingServers implements Servers {
   readonly #lag: Lag;
   readonly #client: OnceClient;
   readonly #selfId: () => string;
-  readonly #peers = new WeakMap<ClusterMember, ForwardingPeer>();
+  readonly #peers = new WeakMap<Peer, ForwardingPeer>();
   /** By partition: where this node last wrote. Reading there shows a client its own writes. */
   readonly #written = new Map<Partition, Written>();
   readonly #wakeups = new Wakeups();
@@ -153,7 +153,7 @@ export class RingServers implements Servers {
     this.onRoutes();
   }
 
-  peerOf(member: ClusterMember): ForwardingPeer {
+  peerOf(member: Peer): ForwardingPeer {
     if (!this.#peers.has(member)) this.#peers.set(member, new ForwardingPeer(member, this.#client));
     return this.#peers.get(member)!;
   }

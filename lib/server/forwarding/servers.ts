@@ -1,5 +1,5 @@
 /** How a call finds the node that answers it: on a ring (ring-servers.ts), or with a primary (../primary/servers.ts). */
-import type { ClusterMember } from "../../cluster/replica/replica.ts";
+import type { Peer } from "../../cluster/replica/replica.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import type { Requester } from "../../core/interface/requester.ts";
@@ -20,7 +20,7 @@ export interface Servers {
   hasLeftWrites(partition: Partition, withinMs: number): boolean;
   /** All servers of the partition, including this node, in the order that every node prefers. */
   allOf(partition: Partition): Server[];
-  peerOf(member: ClusterMember): ForwardingPeer;
+  peerOf(member: Peer): ForwardingPeer;
 }
 
 /** Rejects with `elsewhere` or DeliveryError only if the call may be repeated. */
@@ -39,7 +39,7 @@ export async function runOnce<C extends KeyCall>(server: Server, call: C, client
 /** These errors describe the node that raised them, which is not the one that the client has asked. */
 const ABOUT_NODE: ReadonlySet<ErrorCode> = new Set(["overloaded", "stopping", "storage-failed", "damaged"]);
 
-function nameNode(error: ConcordError, { name, currentAddress }: ClusterMember): void {
+function nameNode(error: ConcordError, { name, currentAddress }: Peer): void {
   if (ABOUT_NODE.has(error.code)) error.message = `${name === "" ? currentAddress : name} answered: ${error.message}`;
 }
 

@@ -6,7 +6,7 @@
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Clock } from "../../core/ports.ts";
-import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import type { HttpTransport } from "../../net/transport/http.ts";
 import type { HttpLinks } from "../links/http-links.ts";
 import type { FactsOf } from "./peer-facts.ts";
@@ -30,14 +30,14 @@ const DEADLINE_MS = 2_000;
 
 type StatusResult = { readonly status: object } | { readonly why: string };
 
-const STATES: Readonly<Record<ClusterMember["status"], string>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
+const STATES: Readonly<Record<Peer["status"], string>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
 
 /** Concurrent callers share the same requests to the peers. */
 export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Promise<object> {
   const { name, address, replica, clock, links, status, deadlineMs = DEADLINE_MS } = deps;
   const inFlight = new Map<string, Promise<StatusResult>>();
 
-  const statusOf = (member: ClusterMember, withHistory: boolean): Promise<StatusResult> => {
+  const statusOf = (member: Peer, withHistory: boolean): Promise<StatusResult> => {
     if (!member.isUp) return Promise.resolve({ why: deps.factsOf(member).why ?? "it has not answered yet" });
     if (links.sideOf(member.address) === "peer") return Promise.resolve({ why: "it reaches this node, and this node cannot reach it" });
     const path = withHistory ? "/status?history=true" : "/status";
@@ -51,17 +51,17 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
   };
 
   return async (withHistory) => {
-    const members = replica.membership.members();
+    const peers = replica.membership.peers();
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<StatusResult>((resolve) => (timer = setTimeout(() => resolve({ why: "no answer in time" }), deadlineMs)));
     const [conflicts, ...results] = await Promise.all([
       Promise.race([deps.conflicts(), late.then(() => undefined)]),
-      ...members.map((member) => Promise.race([statusOf(member, withHistory), late])),
+      ...peers.map((member) => Promise.race([statusOf(member, withHistory), late])),
     ]);
     clearTimeout(timer);
     const now = clock.now();
     const here = { name, address, state: "up", asked: true, status: status(withHistory) };
-    const others = members.map((member, at) => {
+    const others = peers.map((member, at) => {
       const { currentAddress: peer, roundTripMs } = member;
       const state = STATES[member.status];
       const polls = links.sideOf(member.address) === "peer" || (!member.isUp && member.isSpoke);

@@ -12,7 +12,7 @@ import { heldIn } from "../../cluster/expiry/collection-sweep.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { KvStores } from "../../cluster/kv/kv-stores.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { ClusterMember } from "../../cluster/replica/replica.ts";
+import type { Peer } from "../../cluster/replica/replica.ts";
 import type { RedisServer } from "../../api/redis/server.ts";
 import type { LimitRefusals } from "../../api/commands/refusals.ts";
 import type { MetricsText } from "../../api/http/operator.ts";
@@ -174,14 +174,14 @@ function labelled(counts: ReadonlyMap<string, number>, source: string): Sample[]
 
 function peerMetrics({ node, clock }: MetricsDeps): Family[] {
   const startedMs = clock.now().monotonicMs;
-  const members = (): readonly ClusterMember[] => node.replica.membership.members();
-  const perPeer = (name: string, help: string, of: (member: ClusterMember) => number | undefined): Family => ({
+  const peers = (): readonly Peer[] => node.replica.membership.peers();
+  const perPeer = (name: string, help: string, of: (member: Peer) => number | undefined): Family => ({
     kind: "gauge",
     name,
     help,
     labels: ["peer"],
     read: () =>
-      members().flatMap((member) => {
+      peers().flatMap((member) => {
         const value = of(member);
         return value === undefined ? [] : [{ labels: { peer: member.address }, value }];
       }),
@@ -195,7 +195,7 @@ function peerMetrics({ node, clock }: MetricsDeps): Family[] {
       read: () =>
         ["alive", "suspect", "dead", "unknown"].map((status) => ({
           labels: { status },
-          value: members().filter((member) => member.status === status).length,
+          value: peers().filter((member) => member.status === status).length,
         })),
     },
     perPeer("concord_peer_up", "1 if the peer is up, otherwise 0.", ({ isUp }) => (isUp ? 1 : 0)),

@@ -1,12 +1,12 @@
 /** What this node knows about a peer without asking for its status. For a spoke, which it cannot ask, that is all that operators see. */
-import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import type { PeerFacts } from "../../core/interface/status.ts";
 import type { Refusal } from "./denials.ts";
 
 /** A smaller offset may be the delay of a congested link. */
 const CLOCK_ERROR_MS = 30_000;
 
-export type FactsOf = (member: ClusterMember) => PeerFacts;
+export type FactsOf = (member: Peer) => PeerFacts;
 
 export function createPeerFacts({ members, time }: Replica, refusalOf: (id: string) => Refusal | undefined): FactsOf {
   const factsIfUp: FactsOf = (member) => {

@@ -34,7 +34,7 @@ export function guardDroppedVoters(membership: Membership, dropped: DroppedRecor
   /** A refusal lasts until the next start, because a peer that falls silent may still serve. */
   const refuses = (): boolean => {
     if (isRefused) return true;
-    const holder = membership.members().find(({ needsVoters }) => needsVoters);
+    const holder = membership.peers().find(({ needsVoters }) => needsVoters);
     if (holder === undefined) return false;
     isRefused = true;
     log.write("error", `Requests are refused because of ${holder.name}: ${REFUSAL}`);

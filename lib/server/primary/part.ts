@@ -30,7 +30,7 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
   if (primary === undefined) return undefined;
   const { oldRequests } = deps.server;
   // The clients of a single node have nowhere else to go.
-  const hasPeers = (): boolean => replica.membership.members().length > 0;
+  const hasPeers = (): boolean => replica.membership.peers().length > 0;
   const onStall = (): void => {
     if (hasPeers()) oldRequests.noteStall();
   };

@@ -35,7 +35,7 @@ export async function createSentinel({ node, part, channels, publish, server: { 
 
   const learnUrls = async (): Promise<void> => {
     const { nodes } = await part.routes(undefined);
-    const members = new Set([replica.self, ...replica.membership.members()].map(({ id }) => printableId(id)));
+    const members = new Set([replica.self, ...replica.membership.peers()].map(({ id }) => printableId(id)));
     for (const id of urls.keys()) if (!members.has(id)) urls.delete(id);
     for (const { id, url } of nodes) urls.set(id, url);
   };
@@ -54,7 +54,7 @@ export async function createSentinel({ node, part, channels, publish, server: { 
     const reached = new Set(primary.status().reached.map(({ address }) => address));
     const self = instances(replica.self.id, true)[0] ?? before!.self;
     const peers = replica.membership
-      .members()
+      .peers()
       .flatMap(({ id, address, isUp, whyDown }) => instances(id, reached.has(address), isUp ? undefined : whyDown));
     const [serving] = current === undefined ? [] : instances(current.id, true);
     // Before the first election, clients are sent here, where their requests wait for it.

@@ -1,6 +1,6 @@
 /** Finds the primary for each call. A call waits during a takeover, and goes to the next primary only if that is safe. */
 import { SLOW_FACTOR } from "../../cluster/primary/peer.ts";
-import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Primary, PrimaryNode } from "../../core/interface/primary.ts";
@@ -34,7 +34,7 @@ export class PrimaryServers implements Servers {
   /** Told of each write that goes to another node, except for blocking commands. */
   onForward: ForwardListener | undefined;
   readonly #deps: PrimaryServersDeps;
-  readonly #peers = new WeakMap<ClusterMember, ForwardingPeer>();
+  readonly #peers = new WeakMap<Peer, ForwardingPeer>();
   readonly #wakeups = new Wakeups();
   /** The addresses of earlier primaries, which may still have calls. */
   readonly #former = new Set<string>();
@@ -109,7 +109,7 @@ export class PrimaryServers implements Servers {
     return server === undefined ? [] : [server];
   }
 
-  peerOf(member: ClusterMember): ForwardingPeer {
+  peerOf(member: Peer): ForwardingPeer {
     const { client, primary } = this.#deps;
     const known = this.#peers.get(member);
     if (known !== undefined) return known;

@@ -37,7 +37,7 @@ function problemsOf({ voters, differing }: PrimaryStatus): string[] {
 function whyNeeded({ primary, replica: { self, membership } }: Deps): string[] {
   const { voters } = primary.status();
   if (voters?.isInEffect !== true || voters.members.every(({ name }) => name !== self.name)) return [];
-  const fit = membership.members().flatMap(({ name, isUp, unfit }) => (isUp && unfit === undefined ? name : []));
+  const fit = membership.peers().flatMap(({ name, isUp, unfit }) => (isUp && unfit === undefined ? name : []));
   const others = voters.members.filter(({ name }) => name !== self.name);
   const missing = others.filter(({ name, state }) => state !== "counts" || !fit.includes(name));
   if (others.length - missing.length >= voters.needed) return [];

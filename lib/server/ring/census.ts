@@ -1,5 +1,5 @@
 /** Asks the members for their copies now. Pings carry the same numbers, but may be a whole ping interval old. */
-import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import type { Ring } from "../../cluster/ring/ring.ts";
 import { Digest } from "../../core/data/digest.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -64,13 +64,13 @@ export class Census {
 
   /** This node, then all members. Resolves once all have answered, `isEnough` holds, or the deadline has passed. */
   async take(isEnough: (nodes: readonly NodeCopies[]) => boolean = () => false): Promise<NodeCopies[]> {
-    const members = this.#deps.replica.membership.members();
-    const nodes: NodeCopies[] = [this.own(), ...members.map((member) => nodeOf(member, undefined))];
+    const peers = this.#deps.replica.membership.peers();
+    const nodes: NodeCopies[] = [this.own(), ...peers.map((member) => nodeOf(member, undefined))];
     if (isEnough(nodes)) return nodes;
     let timer: NodeJS.Timeout | undefined;
     await new Promise<unknown>((resolve) => {
       timer = setTimeout(resolve, DEADLINE_MS);
-      const asked = members.map(async (member, at) => {
+      const asked = peers.map(async (member, at) => {
         const body = member.isUp ? await this.#ask(member.route) : undefined;
         if (body?.id === member.id && body.partitions === this.#deps.stores.partitions) nodes[1 + at] = nodeOf(member, body);
         if (isEnough(nodes)) resolve(undefined);
@@ -105,7 +105,7 @@ export class Census {
   }
 }
 
-function nodeOf({ id, name, currentAddress: address }: ClusterMember, body: CopiesBody | undefined): NodeCopies {
+function nodeOf({ id, name, currentAddress: address }: Peer, body: CopiesBody | undefined): NodeCopies {
   return {
     id,
     name: name === "" ? address : name,
@@ -118,7 +118,7 @@ function nodeOf({ id, name, currentAddress: address }: ClusterMember, body: Copi
 
 /** Sends a request to a member. Rejects with the member's own explanation. */
 export async function askPeer(deps: Pick<CensusDeps, "replica" | "links">, node: NodeCopies, path: string): Promise<Uint8Array> {
-  const route = deps.replica.membership.members().find(({ id }) => id === node.id)?.route ?? node.address;
+  const route = deps.replica.membership.peers().find(({ id }) => id === node.id)?.route ?? node.address;
   const { status, body } = await deps.links.request(route, { method: "POST", path }).catch((error: unknown) => {
     throw new ConcordError("peer-failed", `${node.name} did not answer: ${(error as Error).message}`, { cause: error });
   });

@@ -211,7 +211,7 @@ export class RingOperations implements RingAdmin, NodePart {
   attention(): string[] {
     const { replica, links, ring } = this.#deps;
     const waiting = ring.table === undefined ? [`This node has no layout table yet: ${this.#view().waiting}.`] : [];
-    const oneWay = replica.membership.members().filter(({ address }) => links.sideOf(address) === "peer");
+    const oneWay = replica.membership.peers().filter(({ address }) => links.sideOf(address) === "peer");
     const advice = "In a partitioned cluster every node must accept connections from all others. Fix the firewall, or its --address.";
     return [
       ...waiting,
@@ -302,7 +302,7 @@ export class RingOperations implements RingAdmin, NodePart {
       }
     }
     const { replica, lag } = this.#deps;
-    const lagging = replica.membership.members().flatMap((member) => (lag.isLagging(member) ? member.id : []));
+    const lagging = replica.membership.peers().flatMap((member) => (lag.isLagging(member) ? member.id : []));
     return [this.#census.own(), ...Array.from(others.values(), (node) => ({ ...node, isLagging: lagging.includes(node.id) }))];
   }
 

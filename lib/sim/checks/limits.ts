@@ -8,17 +8,17 @@ export function checkLimits(world: World, machine: Machine): void {
   if (machine.running === undefined) return;
   const { replica, backlog } = machine.running.node;
   const { settings } = world.plan;
-  const members = replica.membership.members();
+  const peers = replica.membership.peers();
   const { pushKeys, waitingWrites, wantedPulls } = replica.load;
   const copies = [...replica.placement.copies];
-  const queues = members.length * copies.length;
+  const queues = peers.length * copies.length;
   const bounded: readonly (readonly [string, number, number])[] = [
     ["keys waiting to be pushed", pushKeys, settings.pushKeysMax * queues],
     ["writes waiting for copies", waitingWrites, REPLICA_DEFAULTS.waitingWritesMax],
     ["peers to repair from", wantedPulls, queues + (world.plan.ring === undefined ? 0 : 1)],
     ["inputs waiting", backlog.inbox, INBOX_MAX],
     ["writes waiting", backlog.writes, INBOX_MAX],
-    ["members", members.length, membersMax(world)],
+    ["members", peers.length, membersMax(world)],
     ["recent deletions", Math.max(0, ...copies.map(({ store }) => store.recentDeletions.size)), settings.recentDeletionsMax],
   ];
   for (const [what, size, max] of bounded) {

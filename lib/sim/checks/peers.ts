@@ -16,8 +16,8 @@ const FRAMES = 12;
  * ping.
  */
 function upAt({ running }: Machine, answered = false): string[] {
-  const members = running?.node.replica.membership.members() ?? [];
-  return members
+  const peers = running?.node.replica.membership.peers() ?? [];
+  return peers
     .filter(({ isUp, ping }) => isUp && !(answered && ping !== undefined))
     .map(({ route, name }) => (addressOf(route) === SHARED_ADDRESS ? name : machineAt(addressOf(route))));
 }

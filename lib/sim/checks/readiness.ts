@@ -2,7 +2,7 @@
 import { Completeness } from "../../cluster/maintenance/completeness.ts";
 import { createFilling, type Filling } from "../../cluster/maintenance/filling.ts";
 import { ringShareOf } from "../../cluster/maintenance/ring-share.ts";
-import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import type { World } from "../world/world.ts";
@@ -37,7 +37,7 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
   let isFounder: boolean | undefined;
   const probe = (): void => {
     if (isChecked || world.losses > losses) return;
-    const peers = replica.membership.members().filter(({ isUp, summary }) => isUp && summary !== undefined);
+    const peers = replica.membership.peers().filter(({ isUp, summary }) => isUp && summary !== undefined);
     // Of two founders, one that has no fewer values stays ready, also when the other has since copied them.
     if (peers.length > 0)
       isFounder ??=
@@ -50,11 +50,11 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
       return;
     }
     firstCopy?.onClaim();
-    const share = (isFounder === true && replica.membership.members().filter(({ isUp }) => isUp).length === 1 ? [] : earlier).filter(
+    const share = (isFounder === true && replica.membership.peers().filter(({ isUp }) => isUp).length === 1 ? [] : earlier).filter(
       (record) => record.fate === "live" && !record.uncertain && !world.mayDiscard(record.dot) && isOwed(world, replica, record, hadWaited),
     );
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
-    isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
+    isChecked = ring === undefined ? replica.membership.peers().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
     if (isChecked && hasWaited) coverage.count("ready-after-filling");
     const contexts = Array.from(replica.placement.copies, ({ store }) => store.context);
     const isHeld = ({ dot }: WriteRecord): boolean => contexts.some((context) => context.hasCounter(dot.incarnation, dot.counter));
@@ -91,13 +91,13 @@ function isOwed({ disks, lastLossMs }: World, replica: Replica, { key, dot }: Wr
   const ring = ringOf(replica);
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
   // A new disk at the source's address has none of the data that the node had waited for.
-  const mayBeSource = ({ address }: ClusterMember) => wasFilling && (lastLossMs === -Infinity || !disks.get(machineAt(address))?.mark);
+  const mayBeSource = ({ address }: Peer) => wasFilling && (lastLossMs === -Infinity || !disks.get(machineAt(address))?.mark);
   if (ring === undefined) return sources.some((peer) => hasMore(peer, mayBeSource(peer) ? 0 : replica.store.count));
   // A wiped first node may found a second ring (founding.ts), whose members cannot know the values of the first.
   const isOffered = sources.some(({ address }) => disks.get(machineAt(address))?.knows(dot));
   return isOffered && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
 }
 
-function hasMore({ isUp, summary }: ClusterMember, count: number): boolean {
+function hasMore({ isUp, summary }: Peer, count: number): boolean {
   return isUp && (summary?.count ?? 0) > count;
 }

@@ -51,7 +51,7 @@ function playCarts(world: World, machines: ReadonlyMap<string, Machine>, carts: 
   };
   // A node that is cut off from the extension would rightly start a new cart.
   const reaches = ({ running }: Machine, { name }: Machine) =>
-    running?.node.replica.membership.members().some((member) => member.name === name && member.isUp) === true;
+    running?.node.replica.membership.peers().some((member) => member.name === name && member.isUp) === true;
   const addItem = (): void => {
     const isLinked = hubs.every((hub) => reaches(hub, extender) && reaches(hub, creator) && reaches(creator, hub));
     if (isLinked && unchanged.length > 1) write(creator, setField(unchanged.pop()!, "second"));

@@ -118,7 +118,7 @@ export class StoreObserver {
 
   /** Called before each message, tick and sweep, so that a peer only counts as a time source if it was met before the decision. */
   recordMetPeers(): void {
-    if (this.#replica !== undefined) this.#world.lifetimes.meet(this.#node, this.#clock.time.isGuessed, this.#replica.membership.members());
+    if (this.#replica !== undefined) this.#world.lifetimes.meet(this.#node, this.#clock.time.isGuessed, this.#replica.membership.peers());
   }
 
   /** Call this just before the client's operations reach the node. */

@@ -110,7 +110,7 @@ export class StreamChecks {
   }
 
   #checkConfirmed(node: string, { peers, pusher }: Copy, log: readonly Logged[]): void {
-    for (const { address, instance = "" } of peers.members()) {
+    for (const { address, instance = "" } of peers.targets()) {
       const peer = this.#machines.get(instance);
       if (peer === undefined) continue;
       const confirmed = pusher.confirmedBy(address);

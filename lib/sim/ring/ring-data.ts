@@ -66,7 +66,7 @@ class RingObserver implements Observer {
   }
 
   recordMetPeers(): void {
-    this.#world.lifetimes.meet(this.#node, this.#clock.time.isGuessed, this.#replica.membership.members());
+    this.#world.lifetimes.meet(this.#node, this.#clock.time.isGuessed, this.#replica.membership.peers());
   }
 
   submit(submitted: readonly Submitted[]): void {

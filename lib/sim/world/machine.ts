@@ -146,7 +146,7 @@ export class Machine implements Receiver {
   /** The most copies that a read or a write may request here. */
   get quorumMax(): number {
     const replica = this.#running?.node.replica;
-    return replica === undefined ? 0 : (ringOf(replica)?.table?.holders[0]!.length ?? 1 + replica.membership.members().length);
+    return replica === undefined ? 0 : (ringOf(replica)?.table?.holders[0]!.length ?? 1 + replica.membership.peers().length);
   }
 
   serves(key: string): boolean {
@@ -283,7 +283,7 @@ export class Machine implements Receiver {
   }
 
   /** `change` returns whether it has changed the directory. */
-  #loseData(fate: DiskFate, change: () => boolean): void {
+  #loseData(fate: Exclude<DiskFate, "kept" | "restored" | "older-twin">, change: () => boolean): void {
     if (!this.#world.mayLoseData(this.name) || !change()) return;
     // A loss during a rebuild can leave no rows at all, which is the same as an empty directory.
     this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
@@ -394,7 +394,7 @@ export class Machine implements Receiver {
     const displaced = members.rows
       .filter(({ belongs, addresses }) => belongs === "here" && addresses.join() === this.#address)
       .map(({ id }) => ({ id, address: this.#address, isUp: id === this.id }));
-    for (const { id, address, isUp } of [...membership.members(), ...displaced]) {
+    for (const { id, address, isUp } of [...membership.peers(), ...displaced]) {
       const isRetired = this.#world.disks.get(machineAt(address))?.isRetired === true;
       if (!isUp && (isRetired || isGone(id, address))) this.operate({ type: "forget", id, address });
     }
@@ -412,7 +412,7 @@ export class Machine implements Receiver {
   forget(other: Machine | undefined): void {
     const id = other?.id;
     this.whenAwake(() => {
-      const member = this.#running?.node.replica.membership.members().find((one) => one.id === id);
+      const member = this.#running?.node.replica.membership.peers().find((one) => one.id === id);
       if (id === undefined || member?.isUp !== false) return;
       this.#world.coverage.count("forgotten");
       this.#mayGo(id);
@@ -591,7 +591,7 @@ export class Machine implements Receiver {
     checkMembersKept(this.#world, this.name, this.remembered, remembered);
     this.remembered = { ...remembered, name: self.name };
     const { clusterIds } = this.#world;
-    const hasMetAll = membership.members().every(({ listed, instance }) => !listed || instance !== "");
+    const hasMetAll = membership.peers().every(({ listed, instance }) => !listed || instance !== "");
     for (const id of members.cluster.ids) if (!clusterIds.has(id)) clusterIds.set(id, hasMetAll);
   }
 

@@ -69,7 +69,7 @@ for (const count of [1, 2]) {
     await cluster.start("s2", "s3");
     await cluster.pass(3 * MINUTE_MS);
     t.deepEqual(membersAt(cluster, "h1"), [...hubs.slice(1), "shop", "shop", "shop"]);
-    const peers = cluster.machine("h1").running!.node.replica.membership.members();
+    const peers = cluster.machine("h1").running!.node.replica.membership.peers();
     t.is(new Set(peers.flatMap(({ isUp, name, id }) => (isUp && name === "shop" ? id : []))).size, SHOPS.length);
   });
 

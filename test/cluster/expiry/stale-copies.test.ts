@@ -72,7 +72,7 @@ test("a hub that no longer pings its spoke keeps what the spoke may have extende
   cluster.stop("n1");
   await cluster.start("n1");
   await cluster.leap(3 * HOUR_MS);
-  t.deepEqual([cluster.machine("n1").running!.node.replica.membership.members(), cluster.heldAt("n1")], [[], { n2: KEYS.length }]);
+  t.deepEqual([cluster.machine("n1").running!.node.replica.membership.peers(), cluster.heldAt("n1")], [[], { n2: KEYS.length }]);
   heal();
   await cluster.pass(40_000);
   t.deepEqual(cluster.missing(KEYS), []);

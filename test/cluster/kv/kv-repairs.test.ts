@@ -3,7 +3,7 @@ import test from "ava";
 import type { Comparison } from "../../../lib/core/interface/status.ts";
 import type { RepairReceipt } from "../../../lib/core/interface/output.ts";
 import { createOperatorRepairs, keepReceipt, type OperatorRepairs, type RepairNode } from "../../../lib/cluster/kv/kv-repairs.ts";
-import type { ClusterMember } from "../../../lib/cluster/replica/replica.ts";
+import type { Peer } from "../../../lib/cluster/replica/replica.ts";
 import { createDrivenCluster, flushMicrotasks } from "../../support/driven-nodes.ts";
 
 const receipt = (number: number, peer: string): RepairReceipt => ({ number, peer }) as RepairReceipt;
@@ -20,8 +20,7 @@ interface Bench {
 
 function createBench(repairsEnded: number): Bench {
   const members = ["b", "c"].map(
-    (address) =>
-      ({ address, routes: [address, `${address}.local`], name: `node-${address}`, isUp: true }) as Partial<ClusterMember> as ClusterMember,
+    (address) => ({ address, routes: [address, `${address}.local`], name: `node-${address}`, isUp: true }) as Partial<Peer> as Peer,
   );
   const asked: Bench["asked"] = [];
   const timers = new Set<() => void>();
@@ -29,7 +28,7 @@ function createBench(repairsEnded: number): Bench {
     timers.add(work);
     return { cancel: () => timers.delete(work) };
   };
-  const node: RepairNode = { replica: { membership: { members: () => members }, repairsEnded }, operate: (input) => asked.push(input) };
+  const node: RepairNode = { replica: { membership: { peers: () => members }, repairsEnded }, operate: (input) => asked.push(input) };
   const desk = createOperatorRepairs(node, later);
   return {
     desk,

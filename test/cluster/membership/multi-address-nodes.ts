@@ -1,7 +1,7 @@
 /** Nodes with several addresses each. They use the real membership and ping code, on a network that delivers pings in any order. */
 import type { Ping, Summary } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
-import { createStaticMembership, type Membership } from "../../../lib/cluster/membership/membership.ts";
+import { createPeerList, type Membership } from "../../../lib/cluster/membership/membership.ts";
 import { Pinger } from "../../../lib/cluster/membership/pinger.ts";
 import { at } from "../../support/deterministic.ts";
 
@@ -51,7 +51,7 @@ export class MultiAddressNodes {
   start(node: number): void {
     const { advertised: told, peers } = this.nodes[node]!;
     const instance = `i${++this.#count}`.padEnd(8, "-");
-    const membership = createStaticMembership({ self: told, instance, peers, timeoutMs: TIMEOUT_MS }, 0);
+    const membership = createPeerList({ self: told, instance, peers, timeoutMs: TIMEOUT_MS }, 0);
     const self = { name: `node${node}`, address: told, instance, id: `id${node}`.padEnd(8, "-") };
     const pinger = new Pinger(self, { pingEveryMs: 1_000, timeoutMs: TIMEOUT_MS }, membership, () => ++this.#count);
     this.#processes[node] = { instance, membership, pinger };
@@ -125,7 +125,7 @@ export class MultiAddressNodes {
 
   /** The node's members: an index for each that is up, otherwise its address and status. */
   membersOf(node: number): (number | string)[] {
-    const members = this.#processes[node]?.membership.members() ?? [];
+    const members = this.#processes[node]?.membership.peers() ?? [];
     return members.map(({ isUp, status, route, address }) => (isUp ? this.resolveAddress(route, node)! : `${address} ${status}`)).sort();
   }
 

@@ -2,7 +2,7 @@
 import test from "ava";
 import { NEWEST_MESSAGE, type Ping, type Summary } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
-import { createStaticMembership, FORGET_AFTER_MS, type Membership } from "../../../lib/cluster/membership/membership.ts";
+import { createPeerList, DORMANT_AFTER_MS, type Membership } from "../../../lib/cluster/membership/membership.ts";
 import { Pinger } from "../../../lib/cluster/membership/pinger.ts";
 import { at } from "../../support/deterministic.ts";
 
@@ -30,7 +30,7 @@ function createBench(...peers: string[]): Bench {
 
 function benchOf(peers: readonly string[], pingEveryMs: number): Bench {
   let exchange = 0;
-  const membership = createStaticMembership({ self: "a", instance: instanceOf("a"), peers, timeoutMs: TIMEOUT_MS }, 0);
+  const membership = createPeerList({ self: "a", instance: instanceOf("a"), peers, timeoutMs: TIMEOUT_MS }, 0);
   const self = { name: "node-a", address: "a", instance: instanceOf("a"), id: "id-of-a-" };
   const pinger = new Pinger(self, { pingEveryMs, timeoutMs: TIMEOUT_MS }, membership, () => ++exchange);
   const from = (kind: Ping["kind"], address: string, theirs: Summary, extras?: Ping["extras"]): Ping => {
@@ -299,7 +299,7 @@ test("two nodes on copies of one folder are two peers, also when neither ever re
   t.deepEqual(bench.pong("b", 3, MINE, extras), ["peer-learned c", "ping c"]);
   t.deepEqual(bench.pong("c", 4, MINE, extras), ["peer-up c", "in-sync c"]);
   t.deepEqual(
-    bench.membership.members().map(({ address, isUp }) => [address, isUp]),
+    bench.membership.peers().map(({ address, isUp }) => [address, isUp]),
     [
       ["b", true],
       ["c", true],
@@ -318,7 +318,7 @@ test("a node that returns at an unlisted address is recognised as the same membe
   t.deepEqual(bench.unreachable("b", 1_003), ["peer-learned c", "ping c"]);
   t.deepEqual(bench.pong("c", 1_004, MINE, extras), ["peer-merged c", "peer-up b", "all-peers-up", "in-sync b"]);
   t.deepEqual(
-    bench.membership.members().map(({ address, route }) => [address, route]),
+    bench.membership.peers().map(({ address, route }) => [address, route]),
     [["b", "c"]],
   );
 });
@@ -364,11 +364,11 @@ test("an unreachable discovered node stays while it sends pings, and is forgotte
   bench.ping("c", 0);
   bench.tick(0);
   bench.unreachable("c", 1);
-  bench.ping("c", FORGET_AFTER_MS);
-  bench.tick(FORGET_AFTER_MS + 1);
+  bench.ping("c", DORMANT_AFTER_MS);
+  bench.tick(DORMANT_AFTER_MS + 1);
   t.not(bench.membership.find("c"), undefined);
-  bench.unreachable("c", FORGET_AFTER_MS + 2);
-  bench.tick(2 * FORGET_AFTER_MS + 1);
+  bench.unreachable("c", DORMANT_AFTER_MS + 2);
+  bench.tick(2 * DORMANT_AFTER_MS + 1);
   t.is(bench.membership.find("c"), undefined);
 });
 

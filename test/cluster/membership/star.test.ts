@@ -1,6 +1,6 @@
 /** Stars in virtual time: what their messages cost, and how they change. */
 import test from "ava";
-import { FORGET_AFTER_MS } from "../../../lib/cluster/membership/membership.ts";
+import { DORMANT_AFTER_MS } from "../../../lib/cluster/membership/membership.ts";
 import { suffixOf } from "../../../lib/core/collections/ids.ts";
 import { additionOfRecord } from "../../../lib/core/collections/stream.ts";
 import { starOf } from "../../../lib/sim/generate/star.ts";
@@ -82,7 +82,7 @@ test.serial("new spokes of a large star find their hub again after an outage in 
   await cluster.pass(1_600);
   const heal = cluster.isolate("n1");
   await cluster.pass(5_000);
-  cluster.world.events.leap(FORGET_AFTER_MS);
+  cluster.world.events.leap(DORMANT_AFTER_MS);
   await cluster.pass(5_000);
   heal();
   await cluster.write(["late"], "put", "n1");

@@ -1,6 +1,6 @@
 /** Members that know each other only from the list. Once all lists are equal, no ping names them again. */
 import test from "ava";
-import { FORGET_AFTER_MS } from "../../../lib/cluster/membership/membership.ts";
+import { DORMANT_AFTER_MS } from "../../../lib/cluster/membership/membership.ts";
 import { joining, VirtualCluster } from "../../support/virtual-cluster.ts";
 
 const MODES = {
@@ -9,7 +9,7 @@ const MODES = {
   "a primary": { primary: { failoverMs: 3_000, hasSingleFailures: false } },
 };
 
-const peersAt = (cluster: VirtualCluster, node: string) => cluster.machine(node).running!.node.replica.membership.members();
+const peersAt = (cluster: VirtualCluster, node: string) => cluster.machine(node).running!.node.replica.membership.peers();
 
 /** n2 and n3 have joined n1, and cannot reach each other until the returned function is called. */
 async function apart(mode: ConstructorParameters<typeof VirtualCluster>[1]) {
@@ -23,7 +23,7 @@ async function apart(mode: ConstructorParameters<typeof VirtualCluster>[1]) {
 }
 
 async function passLong(cluster: VirtualCluster): Promise<void> {
-  cluster.world.events.leap(FORGET_AFTER_MS);
+  cluster.world.events.leap(DORMANT_AFTER_MS);
   await cluster.pass(30_000);
 }
 

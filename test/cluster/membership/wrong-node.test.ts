@@ -49,7 +49,7 @@ test("three nodes on rotated addresses stay members, and return to their own add
   site.names = {};
   await site.run(21);
   t.deepEqual(site.members("a"), ["b up", "c up"]);
-  const members = site.replica("a").membership.members();
+  const members = site.replica("a").membership.peers();
   t.deepEqual(
     members.map(({ name, routes }) => [name, ...routes].join()),
     ["b,b", "c,c"],

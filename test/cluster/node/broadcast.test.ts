@@ -25,7 +25,7 @@ function open() {
   const timers = new Set<() => void>();
   const broadcast = new Broadcast({
     transport: { send: (to: string, message: Message) => void sent.push({ to, message: message as Publish }) },
-    members: () => peers,
+    peers: () => peers,
     later(run, afterMs) {
       if (afterMs === LOST_AFTER_MS) timers.add(run);
       return { cancel: () => timers.delete(run) };

@@ -1,6 +1,6 @@
 /** Reverse polling between two nodes of which only one can connect, on a simulated network and clock. */
 import test from "ava";
-import { createStaticMembership } from "../../../lib/cluster/membership/membership.ts";
+import { createPeerList } from "../../../lib/cluster/membership/membership.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { WAIT_MS } from "../../../lib/core/wire/transport.ts";
@@ -335,7 +335,7 @@ test("a node that stops ends all open polls", (t) => {
 });
 
 test("a poller keeps a suffixed address only while a member has that route", (t) => {
-  const membership = createStaticMembership({ self: "hub", instance: "hub-----", peers: ["shop"], timeoutMs: 1_000 }, 0);
+  const membership = createPeerList({ self: "hub", instance: "hub-----", peers: ["shop"], timeoutMs: 1_000 }, 0);
   const other = Object.assign(membership.find("shop")!, { status: "alive", instance: "other---" });
   const senders: string[] = [];
   const ignore = (): void => undefined;

@@ -27,7 +27,7 @@ async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}): Prom
   const peers = ["b", "c"].map((address) => ({ address, isUp: true }));
   let exchange = 0;
   const given = { ...REPLICA_DEFAULTS, pushEveryMs: 0, ...options };
-  const pusher = new Pusher(store, { members: () => peers }, given, () => ++exchange);
+  const pusher = new Pusher(store, { targets: () => peers }, given, () => ++exchange);
   for (const peer of peers) pusher.onCompared(peer, true);
   exchange = 0;
   return {

@@ -72,7 +72,7 @@ test("a forgotten member is removed on all nodes even if configured, and is acce
   const remembered = site.kill("c").remembered;
   const { node } = site.nodes.get("a")!;
   await site.run(40);
-  const gone = node.replica.membership.members().find(({ name }) => name === "c")!;
+  const gone = node.replica.membership.peers().find(({ name }) => name === "c")!;
   t.false(gone.isUp);
   node.operate({ type: "forget", id: gone.id, address: gone.address });
   await site.run(12);

@@ -1,5 +1,5 @@
 import test from "ava";
-import { ClusterMember } from "../../../lib/cluster/membership/member.ts";
+import { Peer } from "../../../lib/cluster/membership/peer.ts";
 import { NodeReports } from "../../../lib/cluster/replica/node-reports.ts";
 import type { NodeReport } from "../../../lib/core/wire/extras.ts";
 import type { Ping } from "../../../lib/core/wire/message.ts";
@@ -19,7 +19,7 @@ test("a late report does not replace a newer one, unless its node has restarted"
 
 test("each member gets one extra ping for each change, and none without a report", (t) => {
   const reports = new NodeReports();
-  const member = Object.assign(new ClusterMember("http://peer", true, 1_000, 0), { status: "alive", instance: "a" });
+  const member = Object.assign(new Peer("http://peer", true, 1_000, 0), { status: "alive", instance: "a" });
   const pings = (): number[] => [0, 1].map(() => reports.takeUninformed([member]).length);
   t.deepEqual(pings(), [0, 0]);
   reports.set("one");

@@ -1,7 +1,7 @@
 /** The membership is an injected dependency of the replica. This test replaces it. */
 import test from "ava";
 import type { Output } from "../../../lib/core/interface/output.ts";
-import { createStaticMembership } from "../../../lib/cluster/membership/membership.ts";
+import { createPeerList } from "../../../lib/cluster/membership/membership.ts";
 import { at } from "../../support/deterministic.ts";
 import { createTestReplica } from "../../support/driven-nodes.ts";
 
@@ -13,7 +13,7 @@ test("a membership's own messages are sent on a tick, to the address in use", as
   const replica = await createTestReplica("a", {
     peers: ["b"],
     createMembership: (options, wallMs) => ({
-      ...createStaticMembership(options, wallMs),
+      ...createPeerList(options, wallMs),
       onTick: () => [{ type: "send", to: "b", message }],
     }),
   });

@@ -33,7 +33,7 @@ export class CommandNodes {
     const clock = createClock();
     const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createDrivenNode(`n${i}`, { clock, peers: ["absent"] })));
     for (const { node } of nodes)
-      for (const member of node.replica.membership.members())
+      for (const member of node.replica.membership.peers())
         member.storesMembers = member.storesStreams = member.storesGroups = storing === "members";
     return new CommandNodes(nodes, clock);
   }
@@ -98,7 +98,7 @@ export class CommandNodes {
     this.#noteMembers();
     this.clock.advance(ms);
     for (const { node } of this.nodes) {
-      for (const member of node.replica.membership.members()) member.wasMet = ms >= 3_600_000;
+      for (const member of node.replica.membership.peers()) member.wasMet = ms >= 3_600_000;
       node.tick();
     }
     await flushMicrotasks();

@@ -4,7 +4,7 @@ import type { Output } from "../../../core/interface/output.ts";
 import type { Now } from "../../../core/ports.ts";
 import type { Ping } from "../../../core/wire/message.ts";
 import { RING_RECEIPTS_MAX, type RingReport } from "../../../core/wire/ring-report.ts";
-import type { ClusterMember } from "../../membership/member.ts";
+import type { Peer } from "../../membership/peer.ts";
 import { refusedOf } from "../../repair/puller.ts";
 import { LAYOUT_ADVICE } from "../../replica/full-copy.ts";
 import type { Input } from "../../replica/input.ts";
@@ -49,7 +49,7 @@ export class Reports {
     });
   }
 
-  receive(ping: Ping, member: ClusterMember, now: Now): Output[] {
+  receive(ping: Ping, member: Peer, now: Now): Output[] {
     const { node, layout, peers, copies, repairs, announcer } = this.#deps;
     const report = ping.extras?.ring;
     if (ping.kind === "ping" && ping.extras === undefined) return [];
@@ -75,7 +75,7 @@ export class Reports {
     if ((table === undefined && stores.held().length === 0) || node.members.hasLeft) return [];
     // After damage to the table, only the member list names the holders.
     const mayHold = (id: string) => node.members.stateOf(id) === "here" || (table !== undefined && hasNode(table, id));
-    const absent = node.membership.members().filter(({ id, isUp, ping }) => !isUp && ping === undefined && mayHold(id));
+    const absent = node.membership.peers().filter(({ id, isUp, ping }) => !isUp && ping === undefined && mayHold(id));
     const targets = [...absent.map(({ id, route }) => ({ id, address: route })), ...(table ? editor.unknown(table) : [])];
     return targets.flatMap(({ id, address }) => node.pings.onDiscovered({ id, address, name: "", instance: "", isNotified: true }, now));
   }

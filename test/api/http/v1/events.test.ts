@@ -146,7 +146,7 @@ test("a peer that does not respond blocks nothing, and gets no second request me
   const member = { address: "http://peer", route: "http://peer", name: "p", isUp: true, status: "alive", lagMs: () => 7 };
   const getCluster = createCluster({
     ...{ name: "n", address: "http://n", deadlineMs: 1, status: () => ({}), conflicts: async () => undefined },
-    replica: { membership: { members: () => [member] }, members: { relays: { remote: [] } } } as never,
+    replica: { membership: { peers: () => [member] }, members: { relays: { remote: [] } } } as never,
     clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
     factsOf: () => ({ sinceMs: 1 }),
     links: { request: hangs, sideOf: () => undefined },
@@ -166,7 +166,7 @@ test("a peer's error is reported in place of its status", async (t) => {
     const member = { address: "http://peer", route: "http://peer", name: "p", isUp: true, status: "alive", lagMs: () => 0 };
     const getCluster = createCluster({
       ...{ name: "n", address: "http://n", status: () => ({}), conflicts: async () => undefined },
-      replica: { membership: { members: () => [member] }, members: { relays: { remote: [] } } } as never,
+      replica: { membership: { peers: () => [member] }, members: { relays: { remote: [] } } } as never,
       clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
       factsOf: () => ({ sinceMs: 1 }),
       links: { request: () => Promise.resolve({ status, body: Buffer.from(text) }), sideOf: () => undefined },

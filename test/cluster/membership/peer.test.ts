@@ -1,6 +1,6 @@
 /** The failure detector: the status that follows from each sequence of pings and replies. */
 import test from "ava";
-import { FailureDetector, type MemberStatus } from "../../../lib/cluster/membership/member.ts";
+import { FailureDetector, type PeerStatus } from "../../../lib/cluster/membership/peer.ts";
 
 const TIMEOUT_MS = 1000;
 
@@ -26,7 +26,7 @@ test("a silent peer is suspect after half the timeout and dead after the full ti
   const detector = new FailureDetector(TIMEOUT_MS);
   detector.onReply();
   detector.onPingSent(100);
-  const transcript: [number, MemberStatus][] = [
+  const transcript: [number, PeerStatus][] = [
     [100, "alive"],
     [599, "alive"],
     [600, "suspect"],

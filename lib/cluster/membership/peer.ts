@@ -8,7 +8,7 @@ const NEAR_MS_MAX = 10;
 /** The first two pings also wait for a connection, and for code that has not been compiled yet. */
 const FIRST_NEAR_MS_MAX = 100;
 
-export class ClusterMember {
+export class Peer {
   /** The address at which the peer was first known. It is the peer's unique key on this node. */
   readonly address: string;
   /** True if the peer was configured, false if it was discovered. */
@@ -45,7 +45,7 @@ export class ClusterMember {
   /** Whether it holds a list of voters, and so exchanges no data with a node that has none. */
   needsVoters = false;
   /** The last reported status. Only changes are reported. */
-  status: MemberStatus = "unknown";
+  status: PeerStatus = "unknown";
   /** The wall time at which the peer last went up or down. */
   sinceMs: number;
   /** It polls this node, which cannot dial it. */
@@ -169,7 +169,7 @@ export class ClusterMember {
  * A peer that replies is alive. After half the timeout without a reply it is suspect: it may just be slow, and is still used. After the
  * full timeout it is dead until it replies again.
  */
-export type MemberStatus = "unknown" | "alive" | "suspect" | "dead";
+export type PeerStatus = "unknown" | "alive" | "suspect" | "dead";
 
 /** The failure detector for one peer. It only reads the monotonic clock, so that changing the system time does not make peers look dead. */
 export class FailureDetector {
@@ -215,7 +215,7 @@ export class FailureDetector {
     this.#refused = isUp === false;
   }
 
-  status(monotonicMs: number): MemberStatus {
+  status(monotonicMs: number): PeerStatus {
     if (this.#refused) return "dead";
     const silentMs = this.#pingSentMs === undefined ? 0 : monotonicMs - this.#pingSentMs;
     if (silentMs >= this.#timeoutMs + this.graceMs) return "dead";
