@@ -24,6 +24,7 @@ import { isRenamedCopy } from "../../cluster/replica/identity.ts";
 import { Replica } from "../../cluster/replica/replica.ts";
 import { MachineClock, type NodeClock } from "./clock.ts";
 import { Disk } from "./disk.ts";
+import { applyLoss } from "./fates.ts";
 import { traceEvent } from "./trace.ts";
 import type { Network, Receiver } from "./network.ts";
 import { watchReadiness } from "../checks/readiness.ts";
@@ -65,6 +66,8 @@ export class Machine implements Receiver {
   original: { readonly disk: Disk; readonly id: string | undefined } | undefined;
   /** The member list saved in the data directory. */
   remembered: Remembered | undefined;
+  /** The members that a restore has put into the data directory. */
+  backedUp: readonly BackedUpMember[] | undefined;
   /** The voter's record in the data directory. */
   voterRecord: VoterRecord | undefined;
   /** Every peer that has ever responded, as this node's id at the time followed by the peer's id. */
@@ -88,9 +91,8 @@ export class Machine implements Receiver {
   #onLeft: (() => void) | undefined;
   /** Bits have flipped since the last start, possibly in records that the opening scrub had already read. */
   #hitWhileOpening = false;
-  /** The members that the old copy of the disk names, and those that a restore has put into the data directory. */
+  /** The members that the old copy of the disk names. */
   #inCopy: readonly BackedUpMember[] | undefined;
-  #backedUp: readonly BackedUpMember[] | undefined;
   readonly #spelling = new AddressAliases();
 
   constructor(world: World, network: Network, planned: PlannedNode) {
@@ -256,35 +258,11 @@ export class Machine implements Receiver {
 
   /** Changes the data directory of a node that is down. */
   alter(fate: DiskFate, other: Machine | undefined): void {
-    switch (fate) {
-      case "kept":
-        return;
-      case "empty":
-        return this.#loseData(fate, () => this.#empty(other));
-      case "copy":
-        return this.disk.hasCopy ? this.#loseData(fate, () => this.#rollBack()) : undefined;
-      case "twin":
-        return other && this.#loseData(fate, () => this.#copyFrom(other));
-      case "broken-record":
-        return this.#loseData(fate, () => this.#breakLastRecord());
-      case "flipped-bits":
-        return this.#loseData(fate, () => this.flipBits(this.#prng.between(1, 5)) > 0);
-      case "lost-entries":
-        return this.#loseData(fate, () => this.disk.loseEntries(() => this.#prng.chance(0.4)) > 0);
-      case "restored":
-        this.alter("empty", undefined);
-        this.alter("copy", undefined);
-        this.#backedUp = this.#inCopy;
-        return;
-      case "older-twin":
-        this.alter("twin", other);
-        this.remembered &&= { ...this.remembered, name: undefined };
-    }
-  }
-
-  /** `change` returns whether it has changed the directory. */
-  #loseData(fate: Exclude<DiskFate, "kept" | "restored" | "older-twin">, change: () => boolean): void {
-    if (!this.#world.mayLoseData(this.name) || !change()) return;
+    if (fate === "restored") return this.#restore();
+    if (fate === "older-twin") return this.#copyOlder(other);
+    if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
+    if (!this.#world.mayLoseData(this.name) || !applyLoss(this, fate, other, this.#prng)) return;
+    this.#hasBrokenRecord ||= fate === "broken-record";
     // A loss during a rebuild can leave no rows at all, which is the same as an empty directory.
     this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
     this.#world.coverage.count(`restart-${fate}`);
@@ -292,39 +270,15 @@ export class Machine implements Receiver {
     this.#world.log(() => `the folder of ${this.name} is ${fate === "copy" ? "the old copy" : fate} now`);
   }
 
-  #empty(other: Machine | undefined): true {
-    this.#mayGo(this.id);
-    this.disk.empty();
-    this.clock.forget(other?.clock);
-    this.voterRecord &&= blankRecord([]);
-    this.id = this.remembered = this.#backedUp = this.disk.mark = undefined;
-    return true;
+  #restore(): void {
+    this.alter("empty", undefined);
+    this.alter("copy", undefined);
+    this.backedUp = this.#inCopy;
   }
 
-  #rollBack(): true {
-    // The manual says to delete the record of a folder that was rolled back.
-    this.voterRecord &&= blankRecord([]);
-    this.disk.mark = undefined;
-    this.disk.restoreCopy();
-    return true;
-  }
-
-  #copyFrom({ id, disk, clock, remembered }: Machine): true {
-    this.#mayGo(this.id);
-    this.#mayGo(id);
-    this.disk.mark = disk.mark;
-    this.clock.forget(clock);
-    this.disk.copyFrom(disk);
-    this.id = id;
-    this.remembered = remembered;
-    this.original = { disk, id };
-    return true;
-  }
-
-  #breakLastRecord(): boolean {
-    const isBroken = this.voterRecord?.list.hasOneHistory === true && this.disk.loseLastBatch();
-    this.#hasBrokenRecord ||= isBroken;
-    return isBroken;
+  #copyOlder(other: Machine | undefined): void {
+    this.alter("twin", other);
+    this.remembered &&= { ...this.remembered, name: undefined };
   }
 
   flipBits(records: number | readonly string[]): number {
@@ -363,7 +317,7 @@ export class Machine implements Receiver {
     const running = this.#running;
     if (running === undefined || this.isLeaving) return;
     this.#onLeft = onLeft;
-    this.#mayGo(this.id);
+    this.mayGo(this.id);
     this.operate({ type: "leave", timeoutMs });
   }
 
@@ -374,14 +328,14 @@ export class Machine implements Receiver {
   }
 
   sayGoodbye(): void {
-    this.#mayGo(this.id);
+    this.mayGo(this.id);
     this.operate({ type: "leave", withoutProof: true });
   }
 
   /** The machine is destroyed. */
   retire(): void {
     this.crash();
-    this.#mayGo(this.id);
+    this.mayGo(this.id);
     this.disk.isRetired = true;
     this.#world.recomputeFates();
   }
@@ -400,7 +354,8 @@ export class Machine implements Receiver {
     }
   }
 
-  #mayGo(id: string | undefined): void {
+  /** Allows a ring to remove this id. */
+  mayGo(id: string | undefined): void {
     if (id !== undefined) this.#world.moves.mayGo.add(id);
   }
 
@@ -415,7 +370,7 @@ export class Machine implements Receiver {
       const member = this.#running?.node.replica.membership.peers().find((one) => one.id === id);
       if (id === undefined || member?.isUp !== false) return;
       this.#world.coverage.count("forgotten");
-      this.#mayGo(id);
+      this.mayGo(id);
       this.#running!.node.operate({ type: "forget", id, address: member.address });
     });
   }
@@ -535,7 +490,7 @@ export class Machine implements Receiver {
         transport: { send },
         onEvent: (event) => {
           if (event.kind === "id-renewed") this.id = event.id;
-          if (event.kind === "id-renewed" && this.isLeaving) this.#mayGo(event.id);
+          if (event.kind === "id-renewed" && this.isLeaving) this.mayGo(event.id);
           if (event.kind === "members-changed") this.#remember(replica);
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           traceEvent(this.#world, this, view, event);
@@ -568,7 +523,7 @@ export class Machine implements Receiver {
       joins,
       id: (this.id ??= newIncarnation(random)),
       remembered: this.remembered,
-      backedUp: this.#backedUp,
+      backedUp: this.backedUp,
       cluster: this.#world.clusterName,
       isInMemory: isInMemory(this.#world, this.name),
       pushEntriesMax: primary?.pushEntriesMax,
