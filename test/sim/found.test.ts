@@ -189,6 +189,12 @@ test.serial("a partition that was declared lost is served before its holders hav
   t.true(...compared(coverage.of("declared-lost"), ">", 0));
 });
 
+test.serial("a copy that begins to fill in the batch that declares it lost is excused", async (t) => {
+  const { failure, coverage } = await simulate(generatePlan(113, { ring: true }));
+  t.is(failure, undefined);
+  t.true(...compared(coverage.of("declared-lost"), ">", 0));
+});
+
 longTest("a ring is founded although two members could not meet for weeks", async (t) => {
   t.is((await simulate(generatePlan(1_798_914_440_554, { ring: true }))).failure, undefined);
 });

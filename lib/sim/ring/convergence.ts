@@ -76,7 +76,6 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   if (lost.length === 0) return;
   if (world.lastLossMs === -Infinity) return world.fail("no-complete-copy", `no node has partition ${lost[0]}, although no disk was lost`);
   world.coverage.count("declared-lost");
-  for (const partition of lost) world.moves.declaredLostMs.set(partition, world.events.nowMs);
   for (const machine of running) machine.operate({ type: "declare-lost", partitions: lost });
 }
 

@@ -46,7 +46,7 @@ export class MoveChecks {
   readonly #renewed = new Map<string, string>();
   /** The numbers of copies that the operator has asked for. */
   readonly askedCopies = new Set<number>();
-  /** When the operator last declared each partition lost. That excuses only the copies that were being filled at that time. */
+  /** When a node was last told that each partition is lost. That excuses only the copies that were being filled at that time. */
   readonly declaredLostMs = new Map<Partition, number>();
   readonly #world: WorldView & { readonly plan: Plan };
   readonly #byMark = new Map<string, Frozen>();
@@ -96,6 +96,7 @@ export class MoveChecks {
     };
     replica.step = (input, now) => {
       if (input.type === "set-copies") this.askedCopies.add(input.copies);
+      if (input.type === "declare-lost") for (const lost of input.partitions) this.declaredLostMs.set(lost, this.#world.events.nowMs);
       const formerId = replica.self.id;
       const outputs = step(input, now);
       // A late ping of a node's earlier process looks like one of a twin, so it may renew its id without a copied folder.
