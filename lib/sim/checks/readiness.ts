@@ -2,7 +2,7 @@
 import { Completeness } from "../../cluster/maintenance/completeness.ts";
 import { createFilling, type Filling } from "../../cluster/maintenance/filling.ts";
 import { ringShareOf } from "../../cluster/maintenance/ring-share.ts";
-import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import type { World } from "../world/world.ts";
@@ -27,13 +27,17 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
     completeness.causesOf("ready", "no").length > 0 && (ring !== undefined || completeness.causesOf("backup", "refused").length > 0);
   const { ledger, coverage, losses } = world;
   const earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
+  const startedMs = world.events.nowMs;
+  // The operator has told this process to serve what it has. A process that starts later must wait for the holders again.
+  const isDeclaredLost = ({ key }: WriteRecord): boolean =>
+    ring !== undefined && (world.moves.declaredLostMs.get(ring.stores.partitionOf(key)) ?? -Infinity) >= startedMs;
   const firstCopy = ring === undefined ? watchFirstCopy(world, name, replica) : undefined;
   let hasWaited = false;
   let isChecked = false;
   let isFounder: boolean | undefined;
   const probe = (): void => {
     if (isChecked || world.losses > losses) return;
-    const peers = replica.membership.members().filter(({ isUp, summary }) => isUp && summary !== undefined);
+    const peers = replica.membership.peers().filter(({ isUp, summary }) => isUp && summary !== undefined);
     // Of two founders, one that has no fewer values stays ready, also when the other has since copied them.
     if (peers.length > 0)
       isFounder ??=
@@ -46,14 +50,15 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
       return;
     }
     firstCopy?.onClaim();
-    const share = (isFounder === true && replica.membership.members().filter(({ isUp }) => isUp).length === 1 ? [] : earlier).filter(
+    const share = (isFounder === true && replica.membership.peers().filter(({ isUp }) => isUp).length === 1 ? [] : earlier).filter(
       (record) => record.fate === "live" && !record.uncertain && !world.mayDiscard(record.dot) && isOwed(world, replica, record, hadWaited),
     );
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
-    isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
+    isChecked = ring === undefined ? replica.membership.peers().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
     if (isChecked && hasWaited) coverage.count("ready-after-filling");
     const contexts = Array.from(replica.placement.copies, ({ store }) => store.context);
-    const lacking = share.find(({ dot }) => !contexts.some((context) => context.hasCounter(dot.incarnation, dot.counter)));
+    const isHeld = ({ dot }: WriteRecord): boolean => contexts.some((context) => context.hasCounter(dot.incarnation, dot.counter));
+    const lacking = share.find((record) => !isHeld(record) && !isDeclaredLost(record));
     if (lacking !== undefined) world.fail("ready-too-soon", `${name} is ready without ${ledger.label(lacking.dot)} of ${lacking.key}`);
   };
   return {
@@ -82,19 +87,17 @@ function isFilled({ disks, plan: { ring } }: World, name: string, { key }: Write
 }
 
 /** Whether the value belongs to the node's share, and the node sees a copy that it must wait for. */
-function isOwed({ disks, lastLossMs, moves }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
+function isOwed({ disks, lastLossMs }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
   const ring = ringOf(replica);
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
   // A new disk at the source's address has none of the data that the node had waited for.
-  const mayBeSource = ({ address }: ClusterMember) => wasFilling && (lastLossMs === -Infinity || !disks.get(machineAt(address))?.mark);
+  const mayBeSource = ({ address }: Peer) => wasFilling && (lastLossMs === -Infinity || !disks.get(machineAt(address))?.mark);
   if (ring === undefined) return sources.some((peer) => hasMore(peer, mayBeSource(peer) ? 0 : replica.store.count));
-  // The operator has told the holders to serve what they have.
-  if (moves.declaredLost.has(ring.stores.partitionOf(key))) return false;
   // A wiped first node may found a second ring (founding.ts), whose members cannot know the values of the first.
   const isOffered = sources.some(({ address }) => disks.get(machineAt(address))?.knows(dot));
   return isOffered && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
 }
 
-function hasMore({ isUp, summary }: ClusterMember, count: number): boolean {
+function hasMore({ isUp, summary }: Peer, count: number): boolean {
   return isUp && (summary?.count ?? 0) > count;
 }

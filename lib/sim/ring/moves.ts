@@ -46,8 +46,8 @@ export class MoveChecks {
   readonly #renewed = new Map<string, string>();
   /** The numbers of copies that the operator has asked for. */
   readonly askedCopies = new Set<number>();
-  /** The partitions that the operator has declared lost. */
-  readonly declaredLost = new Set<Partition>();
+  /** When a node was last told that each partition is lost. That excuses only the copies that were being filled at that time. */
+  readonly declaredLostMs = new Map<Partition, number>();
   readonly #world: WorldView & { readonly plan: Plan };
   readonly #byMark = new Map<string, Frozen>();
   /** By node and partition. */
@@ -96,6 +96,7 @@ export class MoveChecks {
     };
     replica.step = (input, now) => {
       if (input.type === "set-copies") this.askedCopies.add(input.copies);
+      if (input.type === "declare-lost") for (const lost of input.partitions) this.declaredLostMs.set(lost, this.#world.events.nowMs);
       const formerId = replica.self.id;
       const outputs = step(input, now);
       // A late ping of a node's earlier process looks like one of a twin, so it may renew its id without a copied folder.
@@ -147,7 +148,7 @@ export class MoveChecks {
   #checkFilled(node: string, partition: Partition, context: Context): void {
     const { sinceMs, sources } = this.#filling.get(`${node} ${partition}`)!;
     this.#filling.delete(`${node} ${partition}`);
-    const isWaived = this.#world.lastLossMs >= sinceMs || this.declaredLost.has(partition);
+    const isWaived = this.#world.lastLossMs >= sinceMs || (this.declaredLostMs.get(partition) ?? -Infinity) >= sinceMs;
     if (!isWaived && !sources.some((source) => context.covers(source)))
       this.#fail("ready-too-soon", node, partition, "it counts as complete, and lacks writes of every complete copy");
     this.#addSource(node, partition, context);

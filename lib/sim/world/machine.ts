@@ -24,6 +24,7 @@ import { isRenamedCopy } from "../../cluster/replica/identity.ts";
 import { Replica } from "../../cluster/replica/replica.ts";
 import { MachineClock, type NodeClock } from "./clock.ts";
 import { Disk } from "./disk.ts";
+import { applyLoss } from "./fates.ts";
 import { traceEvent } from "./trace.ts";
 import type { Network, Receiver } from "./network.ts";
 import { watchReadiness } from "../checks/readiness.ts";
@@ -65,6 +66,8 @@ export class Machine implements Receiver {
   original: { readonly disk: Disk; readonly id: string | undefined } | undefined;
   /** The member list saved in the data directory. */
   remembered: Remembered | undefined;
+  /** The members that a restore has put into the data directory. */
+  backedUp: readonly BackedUpMember[] | undefined;
   /** The voter's record in the data directory. */
   voterRecord: VoterRecord | undefined;
   /** Every peer that has ever responded, as this node's id at the time followed by the peer's id. */
@@ -88,9 +91,8 @@ export class Machine implements Receiver {
   #onLeft: (() => void) | undefined;
   /** Bits have flipped since the last start, possibly in records that the opening scrub had already read. */
   #hitWhileOpening = false;
-  /** The members that the old copy of the disk names, and those that a restore has put into the data directory. */
+  /** The members that the old copy of the disk names. */
   #inCopy: readonly BackedUpMember[] | undefined;
-  #backedUp: readonly BackedUpMember[] | undefined;
   readonly #spelling = new AddressAliases();
 
   constructor(world: World, network: Network, planned: PlannedNode) {
@@ -146,7 +148,7 @@ export class Machine implements Receiver {
   /** The most copies that a read or a write may request here. */
   get quorumMax(): number {
     const replica = this.#running?.node.replica;
-    return replica === undefined ? 0 : (ringOf(replica)?.table?.holders[0]!.length ?? 1 + replica.membership.members().length);
+    return replica === undefined ? 0 : (ringOf(replica)?.table?.holders[0]!.length ?? 1 + replica.membership.peers().length);
   }
 
   serves(key: string): boolean {
@@ -259,22 +261,8 @@ export class Machine implements Receiver {
     if (fate === "restored") return this.#restore();
     if (fate === "older-twin") return this.#copyOlder(other);
     if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
-    if (!this.#world.mayLoseData(this.name)) return;
-    // The manual says to delete the record of a folder that was rolled back.
-    if (fate === "empty" || fate === "copy") this.voterRecord &&= blankRecord([]);
-    if (fate === "empty" || fate === "twin") for (const id of [this.id, other?.id].slice(0, fate === "twin" ? 2 : 1)) this.#mayGo(id);
-    if (fate === "empty") this.disk.empty();
-    if (fate === "empty") this.#backedUp = undefined;
-    if (fate === "empty" || fate === "twin" || fate === "copy") this.disk.mark = fate === "twin" ? other!.disk.mark : undefined;
-    if (fate === "empty" || fate === "twin") this.clock.forget(other?.clock);
-    if (fate === "twin") this.disk.copyFrom(other!.disk);
-    if (fate === "empty" || fate === "twin") [this.id, this.remembered] = fate === "twin" ? [other!.id, other!.remembered] : [];
-    if (fate === "twin") this.original = { disk: other!.disk, id: this.id };
-    if (fate === "copy") this.disk.restoreCopy();
-    if (fate === "broken-record" && !(this.voterRecord?.list.hasOneHistory === true && this.disk.loseLastBatch())) return;
+    if (!this.#world.mayLoseData(this.name) || !applyLoss(this, fate, other, this.#prng)) return;
     this.#hasBrokenRecord ||= fate === "broken-record";
-    if (fate === "flipped-bits" && this.flipBits(this.#prng.between(1, 5)) === 0) return;
-    if (fate === "lost-entries" && this.disk.loseEntries(() => this.#prng.chance(0.4)) === 0) return;
     // A loss during a rebuild can leave no rows at all, which is the same as an empty directory.
     this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
     this.#world.coverage.count(`restart-${fate}`);
@@ -285,7 +273,7 @@ export class Machine implements Receiver {
   #restore(): void {
     this.alter("empty", undefined);
     this.alter("copy", undefined);
-    this.#backedUp = this.#inCopy;
+    this.backedUp = this.#inCopy;
   }
 
   #copyOlder(other: Machine | undefined): void {
@@ -329,7 +317,7 @@ export class Machine implements Receiver {
     const running = this.#running;
     if (running === undefined || this.isLeaving) return;
     this.#onLeft = onLeft;
-    this.#mayGo(this.id);
+    this.mayGo(this.id);
     this.operate({ type: "leave", timeoutMs });
   }
 
@@ -340,14 +328,14 @@ export class Machine implements Receiver {
   }
 
   sayGoodbye(): void {
-    this.#mayGo(this.id);
+    this.mayGo(this.id);
     this.operate({ type: "leave", withoutProof: true });
   }
 
   /** The machine is destroyed. */
   retire(): void {
     this.crash();
-    this.#mayGo(this.id);
+    this.mayGo(this.id);
     this.disk.isRetired = true;
     this.#world.recomputeFates();
   }
@@ -360,13 +348,14 @@ export class Machine implements Receiver {
     const displaced = members.rows
       .filter(({ belongs, addresses }) => belongs === "here" && addresses.join() === this.#address)
       .map(({ id }) => ({ id, address: this.#address, isUp: id === this.id }));
-    for (const { id, address, isUp } of [...membership.members(), ...displaced]) {
+    for (const { id, address, isUp } of [...membership.peers(), ...displaced]) {
       const isRetired = this.#world.disks.get(machineAt(address))?.isRetired === true;
       if (!isUp && (isRetired || isGone(id, address))) this.operate({ type: "forget", id, address });
     }
   }
 
-  #mayGo(id: string | undefined): void {
+  /** Allows a ring to remove this id. */
+  mayGo(id: string | undefined): void {
     if (id !== undefined) this.#world.moves.mayGo.add(id);
   }
 
@@ -378,10 +367,10 @@ export class Machine implements Receiver {
   forget(other: Machine | undefined): void {
     const id = other?.id;
     this.whenAwake(() => {
-      const member = this.#running?.node.replica.membership.members().find((one) => one.id === id);
+      const member = this.#running?.node.replica.membership.peers().find((one) => one.id === id);
       if (id === undefined || member?.isUp !== false) return;
       this.#world.coverage.count("forgotten");
-      this.#mayGo(id);
+      this.mayGo(id);
       this.#running!.node.operate({ type: "forget", id, address: member.address });
     });
   }
@@ -501,7 +490,7 @@ export class Machine implements Receiver {
         transport: { send },
         onEvent: (event) => {
           if (event.kind === "id-renewed") this.id = event.id;
-          if (event.kind === "id-renewed" && this.isLeaving) this.#mayGo(event.id);
+          if (event.kind === "id-renewed" && this.isLeaving) this.mayGo(event.id);
           if (event.kind === "members-changed") this.#remember(replica);
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           traceEvent(this.#world, this, view, event);
@@ -534,7 +523,7 @@ export class Machine implements Receiver {
       joins,
       id: (this.id ??= newIncarnation(random)),
       remembered: this.remembered,
-      backedUp: this.#backedUp,
+      backedUp: this.backedUp,
       cluster: this.#world.clusterName,
       isInMemory: isInMemory(this.#world, this.name),
       pushEntriesMax: primary?.pushEntriesMax,
@@ -557,7 +546,7 @@ export class Machine implements Receiver {
     checkMembersKept(this.#world, this.name, this.remembered, remembered);
     this.remembered = { ...remembered, name: self.name };
     const { clusterIds } = this.#world;
-    const hasMetAll = membership.members().every(({ listed, instance }) => !listed || instance !== "");
+    const hasMetAll = membership.peers().every(({ listed, instance }) => !listed || instance !== "");
     for (const id of members.cluster.ids) if (!clusterIds.has(id)) clusterIds.set(id, hasMetAll);
   }
 
