@@ -11,14 +11,15 @@ import type { PrimaryCluster } from "./cluster.ts";
 import { startProgram } from "./programs.ts";
 import type { Ledger } from "./scenario.ts";
 
-/** Resolves with its port. */
-export async function startHaproxy(t: Teardown, { sentinels }: PrimaryCluster, ledger: Ledger, balance = "roundrobin"): Promise<number> {
+/** Resolves with its port. `check`: the route that a node must answer to get connections. */
+export async function startHaproxy(t: Teardown, { sentinels }: PrimaryCluster, ledger: Ledger, check = "/livez"): Promise<number> {
   const [folder, port] = await Promise.all([temporaryFolder(t), freePort()]);
   const config = `
     listen concord
       bind 127.0.0.1:${port}
       mode tcp
-      balance ${balance}
+      balance roundrobin
+      option httpchk GET ${check}
       option redispatch
       timeout connect 1s
       timeout client 1h
@@ -26,7 +27,7 @@ export async function startHaproxy(t: Teardown, { sentinels }: PrimaryCluster, l
       log stdout format raw daemon
       log-format "connected to %s"
       option logasap
-      ${sentinels.map((node, at) => `server node${at + 1} ${node.host}:${node.port} check inter 1s`).join("\n")}
+      ${sentinels.map((node, at) => `server node${at + 1} ${node.host}:${node.port} check inter 1s on-marked-down shutdown-sessions`).join("\n")}
 `;
   await writeFile(join(folder, "haproxy.cfg"), config);
   startProgram(t, ledger, [needTool("haproxy"), "-db", "-f", join(folder, "haproxy.cfg")]);

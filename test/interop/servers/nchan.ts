@@ -54,8 +54,8 @@ function keepPolling(t: Teardown, ledger: Ledger, url: string, received: Set<num
 export async function playNchan(t: Teardown, cluster: PrimaryCluster): Promise<void> {
   const ledger = new Ledger();
   const { acknowledged, done, lines } = ledger;
-  // All connections of a server must reach one node.
-  const storePort = cluster.sentinels.length === 1 ? cluster.sentinels[0]!.port : await startHaproxy(t, cluster, ledger, "source");
+  // Nchan looks for missed messages only after it has lost its connection, and a follower would keep that open.
+  const storePort = cluster.sentinels.length === 1 ? cluster.sentinels[0]!.port : await startHaproxy(t, cluster, ledger, "/primary");
   const [publisher, subscriber] = [await startNchan(t, ledger, storePort), await startNchan(t, ledger, storePort)];
   keepPolling(t, ledger, subscriber, done);
   keepSending(t, ledger, async (message) => {
