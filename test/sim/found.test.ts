@@ -56,6 +56,10 @@ test.serial("a copy that was filled before a restart may lag while the node fill
   t.true(seen.join().includes(situation.join()), "the seed still plays this situation");
 });
 
+longTest("the operator does not forget the only address of a copied folder before the nodes have met", async (t) => {
+  t.is((await simulate(generatePlan(172, { ring: true }))).failure, undefined);
+});
+
 longTest("a deposed primary may report an unknown outcome after the next failure has begun", async (t) => {
   t.is((await simulate(generatePlan(1_798_757_271_025, { primary: "voters" }))).failure, undefined);
 });

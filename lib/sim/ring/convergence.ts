@@ -63,7 +63,11 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   // Nor does a member that takes over its address, as a copied folder does whose original never returns.
   const lostDisks = world.plan.faults.flatMap((fault) => (losesFolder(fault) && "node" in fault ? world.disks.get(fault.node) : []));
   const isLostDisk = (disk: Machine["disk"]) => disk.isRetired || lostDisks.includes(disk);
-  const takers = running.filter(({ id, original }) => original !== undefined && isLostDisk(original.disk) && id === original.id);
+  // Its address may be the only way to reach it, so the operator waits until it has met a peer.
+  const hasMet = (machine: Machine) => machines.length === 1 || machine.running!.node.replica.membership.peers().some(({ isUp }) => isUp);
+  const takers = running
+    .filter(({ id, original }) => original !== undefined && isLostDisk(original.disk) && id === original.id)
+    .filter(hasMet);
   const isTakenOver = (id: string, address: string) => id !== "" && takers.some(({ name }) => name === machineAt(address));
   const isGone = (id: string, address: string) =>
     machines.every((machine) => machine.id !== id) && (hasMoved(address) || isTakenOver(id, address));
