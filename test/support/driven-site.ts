@@ -80,7 +80,7 @@ export class DrivenSite {
 
   /** The members that a node knows, such as "b up". */
   members(name: string): string[] {
-    const members = this.replica(name).membership.members();
+    const members = this.replica(name).membership.peers();
     return members.map((member) => `${member.name} ${member.isUp ? "up" : "down"}`).sort();
   }
 

@@ -37,8 +37,6 @@ export function idsOf({ instance, extras }: Pick<Ping, "instance" | "extras">): 
 export interface Membership {
   /** All peers, in the order in which they became known. */
   peers(): readonly Peer[];
-  /** The former name of `peers`, for test/support/driven-site.ts. */
-  members(): readonly Peer[];
   /** The peer at this address. */
   find(address: string): Peer | undefined;
   /** The peer with these ids, at any address. */
@@ -161,7 +159,6 @@ export function createPeerList(options: MembershipOptions, wallMs: number): Memb
 
   return {
     peers: () => (list ??= [...peers]),
-    members: () => [...peers],
     find: (address) => byAddress.get(address),
     findNode({ id, instance }) {
       let same: Peer | undefined;
