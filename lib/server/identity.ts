@@ -35,7 +35,7 @@ export function keepIdentity({ folder, name }: NodeOptions, { members, membershi
         writeNodeId(folder, event.id).catch((error: unknown) => log.write("warn", `could not save the new node id: ${String(error)}`));
     },
     onTick() {
-      if (name !== undefined || isWarned || !membership.peers().some(({ isHub }) => isHub)) return;
+      if (name !== undefined || isWarned || !membership.peers().some(({ isHub }) => isHub === true)) return;
       isWarned = true;
       log.write("warn", NAMELESS_SPOKE);
     },

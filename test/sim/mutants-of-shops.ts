@@ -41,7 +41,7 @@ export const SHOP_MUTANTS: readonly Mutant[] = [
   {
     name: "shops: a spoke starts an expired hash afresh without asking its hub",
     file: "lib/cluster/replica/copy.ts",
-    find: "(member.isHub || this.#horizons.lagsBehind(member, now))",
+    find: "(member.isHub === true || this.#horizons.lagsBehind(member, now))",
     replace: "this.#horizons.lagsBehind(member, now)",
   },
   {

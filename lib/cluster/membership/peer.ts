@@ -50,8 +50,8 @@ export class Peer {
   sinceMs: number;
   /** It polls this node, which cannot dial it. */
   isSpoke = false;
-  /** This node polls it. */
-  isHub = false;
+  /** This node polls it. Undefined until its first ping has arrived. */
+  isHub: boolean | undefined;
   /** The peer has been up at some time since this node started. */
   wasMet = false;
   /** Why it was last found to be down. */

@@ -32,8 +32,8 @@ export interface PullerOptions extends PullOptions {
   readonly sources?: () => RepairSources | undefined;
   /** How many values the peer held at its last ping. */
   readonly countOf?: (peer: string) => number | undefined;
-  /** Whether this node is a spoke of the peer. */
-  readonly isHub?: (peer: string) => boolean;
+  /** False once the peer has dialled this node, which is then not its spoke. */
+  readonly mayBeHub?: (peer: string) => boolean;
 }
 
 /** The repair is aborted after this many attempts for one page. */
@@ -404,7 +404,7 @@ export class Puller {
     for (const [peer, { notBeforeMs, summary, isManual, acceptsRemovals = false, isUrgent = false }] of this.#scheduled) {
       if (notBeforeMs > now.monotonicMs || (!isUrgent && (this.#served.get(peer) ?? 0) > now.monotonicMs)) continue;
       if (!isManual && this.#waitsForCatchUp(peer, now)) continue;
-      if (!isManual && this.#options.isHub?.(peer) === true && this.#fullPause.isOn(now)) continue;
+      if (!isManual && this.#options.mayBeHub?.(peer) === true && this.#fullPause.isOn(now)) continue;
       if (this.#catchingUp.has(peer)) this.#catchingUp.set(peer, now.monotonicMs);
       this.#scheduled.delete(peer);
       this.#postponed.delete(peer);
@@ -501,7 +501,7 @@ export class Puller {
     if (result === "joined" || result === "behind") this.#failures.delete(peer);
     else this.#failures.set(peer, (this.#failures.get(peer) ?? 0) + 1);
     if (result === "behind" && pull.mirror !== undefined) this.schedule(peer, pull.hasRewound, now);
-    if (this.#options.isHub?.(peer) === true) this.#fullPause.onRepairEnded(pull.unstoredBytes, now);
+    if (this.#options.mayBeHub?.(peer) === true) this.#fullPause.onRepairEnded(pull.unstoredBytes, now);
     this.stalls.onEnded(peer, result, why ?? pull.refused?.message);
     const counts = { ...pull.counts, ...(pull.oversizedKey !== undefined && { oversizedKey: pull.oversizedKey }) };
     return [...refused, this.#ended({ peer, ...counts, result, tookMs: now.monotonicMs - startedMs, endedMs: now.wallMs })];

@@ -96,8 +96,9 @@ export class Copy {
     this.sketches = new Sketches(store);
     this.#sketchBuilder = new SketchBuilder(this.sketches);
     this.scrubber = new Scrubber(store, this.sketches, now);
-    const isHub = (peer: string): boolean => membership.find(peer)?.isHub === true;
-    this.puller = new Puller(store, { ...options, isHub }, random, nextExchange, this.sketches);
+    // A spoke's first repair can end before its hub's first ping has arrived.
+    const mayBeHub = (peer: string): boolean => membership.find(peer)?.isHub !== false;
+    this.puller = new Puller(store, { ...options, mayBeHub }, random, nextExchange, this.sketches);
     this.postponement = new Postponement(store, options, () => membership.peers().every(({ isUp }) => isUp));
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
@@ -145,7 +146,7 @@ export class Copy {
   peersAhead(now: Now): string[] {
     const members = this.peers.targets().flatMap(({ address }) => this.#membership.find(address) ?? []);
     return members
-      .filter((member) => member.isUp && member.id !== "" && (member.isHub || this.#horizons.lagsBehind(member, now)))
+      .filter((member) => member.isUp && member.id !== "" && (member.isHub === true || this.#horizons.lagsBehind(member, now)))
       .map(({ address }) => address);
   }
 

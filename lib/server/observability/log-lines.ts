@@ -217,7 +217,9 @@ function lineOfRepair(receipt: RepairReceipt): Line {
     case "behind":
       return debug(`${peer}: merged ${by}: ${counts}; the peer must catch up before the stores can be compared`);
     case "differs":
-      return info(`${peer}: repaired ${by}, but the peer's data changed in the meantime: ${counts}`);
+      return info(
+        `${peer}: repaired ${by}, but ${receipt.refused > 0 ? "some entries were refused" : "the peer's data changed in the meantime"}: ${counts}`,
+      );
     case "interrupted":
       return warn(`${peer}: the repair ${by} was interrupted after ${counts}; it will be retried`);
     case "too-many-drops":
