@@ -1,4 +1,4 @@
-/** Tests that take seconds of CPU or of waiting. `npm test` leaves them out, unless their file is named. `npm run test:full` runs them. */
+/** Tests that take seconds of CPU or of waiting. `npm test` and the gate leave them out, unless their file is named. `npm run test:full` runs them. */
 import test, { type ExecutionContext } from "ava";
 
 export function longTest(title: string, run: (t: ExecutionContext) => void | Promise<void>): void {
