@@ -108,7 +108,7 @@ export function distribute(): void {
       if (inbox.isOwedMuch) backlogged.add(topic);
     }
   }
-  dropLargest();
+  dropSlowest();
 }
 
 /** Resolves when the node has caught up with the readers of these topics. It does not wait for a slow reader. */
@@ -155,6 +155,11 @@ export class Inbox<M extends Message = Message> {
 
   get isEmpty(): boolean {
     return this.#bytes === 0 && this.#rest.length === 0;
+  }
+
+  /** The generation that has waited longest. The inbox must have bytes. */
+  get oldest(): number {
+    return (this.#begun[0] ?? this.#older.at(-1) ?? this.#newer[0]!).generation;
   }
 
   /** Bytes from `append` wait. */
@@ -258,7 +263,7 @@ export class Inbox<M extends Message = Message> {
     this.#chunkBytes = chunk.length;
     writingBytes += chunk.length;
     this.#sink.write(chunk);
-    dropLargest();
+    dropSlowest();
   }
 
   /** Moves on to the next generation, if there is one. */
@@ -309,12 +314,17 @@ function hold<M extends Message>(batch: Batch<M>, change: 1 | -1): void {
   }
 }
 
-/** Frees a little more than it must, so that the next messages need no sorting again. */
-function dropLargest(): void {
+/**
+ * Drops the readers that are furthest behind, unless they hold little. The largest inbox may be a fast reader's, right after a burst.
+ * Frees a little more than it must, so that the next messages need no sorting again.
+ */
+function dropSlowest(): void {
   const { heldBytesMax } = FAN_OUT;
   if (heldBytes <= heldBytesMax) return;
-  for (const inbox of [...inboxes].sort((a, b) => b.bytes - a.bytes)) {
-    if (heldBytes <= 0.95 * heldBytesMax || inbox.isEmpty) return;
+  const holdsLittle = ({ bytes }: Inbox<Message>): number => Number(bytes < heldBytesMax / inboxes.size / 4);
+  const waiting = [...inboxes].filter(({ bytes }) => bytes > 0);
+  for (const inbox of waiting.sort((a, b) => holdsLittle(a) - holdsLittle(b) || a.oldest - b.oldest || b.bytes - a.bytes)) {
+    if (heldBytes <= 0.95 * heldBytesMax) return;
     inbox.overflow(`all subscribers and watchers have more than ${heldBytesMax} bytes of unread messages, and it has ${inbox.bytes}`);
   }
 }

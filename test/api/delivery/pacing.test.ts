@@ -49,6 +49,26 @@ test.serial("a stalled subscriber does not delay its publisher", async (t) => {
   }
 });
 
+test.serial("at the limit of all inboxes the stalled readers go, not a fast one after a burst, nor one that holds little", async (t) => {
+  const { heldBytesMax } = FAN_OUT;
+  t.teardown(() => void Object.assign(FAN_OUT, { heldBytesMax }));
+  FAN_OUT.heldBytesMax = 1_000_000;
+  const channels = createChannels(() => undefined);
+  const names = ["little", "fast", "a", "b", "c", "d"];
+  const readers = names.map((name) => subscribe(channels, "channel", name, name !== "fast"));
+  t.teardown(() => readers.forEach(({ inbox }) => inbox.close()));
+  for (const name of names) channels.deliver(publicationOf(name, "first"));
+  await until("they have stalled", () => readers.every(({ chunks }) => chunks.length > 0));
+  for (const [name, kB] of Object.entries({ little: 1, a: 200, b: 200, c: 200, d: 200, fast: 400 })) {
+    channels.deliver(publicationOf(name, "x".repeat(1_000 * kB)));
+    distribute();
+  }
+  t.deepEqual(
+    names.filter((_, at) => readers[at]!.inbox.isEmpty),
+    ["a", "b"],
+  );
+});
+
 test.serial("a publisher waits for the node to deliver, so little piles up for a fast subscriber", async (t) => {
   const { roundBytes } = FAN_OUT;
   t.teardown(() => void Object.assign(FAN_OUT, { roundBytes }));
