@@ -28,11 +28,16 @@ process.on("message", (trial: Trial) => void run(trial).then((violation) => setI
 
 async function run({ bug, seed, faults, ring, primary, laws, scenario, plan }: Trial): Promise<TrialResult> {
   Object.assign(globalThis, { plantedBug: bug });
-  if (scenario !== undefined) return { check: (await play(scenario)).violation, detail: scenario };
+  if (scenario !== undefined) return checkScenario(scenario);
   if (laws !== undefined) return checkLaws(laws === "delivery" ? [DELIVERY_LAW] : LAWS, seed);
   // Four nodes are enough for every move, and keep a run short.
   const limits = ring !== undefined ? { faults, ring, nodes: 4 } : { faults, primary };
   return (await simulate(plan === undefined ? generatePlan(seed, limits) : foundPlan(plan, seed))).failure ?? {};
+}
+
+async function checkScenario(scenario: string): Promise<TrialResult> {
+  const { violation, text } = await play(scenario);
+  return { check: violation, detail: [scenario, ...text.split("\n").slice(-6)].join("\n") };
 }
 
 async function checkLaws(laws: typeof LAWS, seed: number): Promise<TrialResult> {

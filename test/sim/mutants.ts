@@ -151,7 +151,7 @@ async function runUnchanged(seed: number, mutant: Mutant): Promise<string | unde
 }
 
 function failedCheckOf(outcome: TrialResult | string): string | undefined {
-  return typeof outcome === "string" ? outcome : outcome.check;
+  return typeof outcome === "string" ? outcome : outcome.check && `${outcome.check}: ${outcome.detail}`;
 }
 
 /** `sources` maps paths to the text that replaces those files. */
