@@ -4,7 +4,7 @@ import { cpSync, existsSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
-import { compared, including } from "../support/explained.ts";
+import { including, someOf } from "../support/explained.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { freePort } from "../support/ports.ts";
 import { NodeProcess, plainEnvironment } from "../support/processes.ts";
@@ -39,7 +39,7 @@ test("a clone in which the manual's commands have run leaks nothing, and passes 
   await node.client.put("lock:a", "private");
   const found = pages.flatMap((page) => [...readText(page).matchAll(CREATES_FILES)].map(([, line]) => line!.trim()));
   const commands = [...new Set(found)].filter((line) => !line.includes("data/"));
-  t.true(...compared(commands.length, ">", 12));
+  for (const kind of ["keygen", "certs", "backup", "export", "mkdir", "cp "]) t.true(...someOf(commands, (line) => line.includes(kind)));
   const concord = `'${process.execPath}' ${MAIN.map((word) => (word.startsWith("-") ? word : join(ROOT, word))).join(" ")}`;
   for (const command of commands) {
     const line = command.replace(/^(?:node cmd\/)?concord/, concord);
