@@ -61,7 +61,8 @@ function brief(name: string): string {
   return name.length <= 60 ? name : `${name.slice(0, 60)}…`;
 }
 
-const spacePattern = /[ \t\n\r]+/y;
+/** The patterns here avoid `+`: in an old process, V8 runs out of stack on a few million repeats of it. */
+const spacePattern = /[ \t\n\r][ \t\n\r]*/y;
 
 /** Skips whitespace and leaves it out of the minified text. */
 function skipSpace(scan: Scan, start: number): number {
@@ -97,7 +98,7 @@ function scanNext(scan: Scan, end: number, close: number): number {
   return scan.text.charCodeAt(next) === close ? fail(scan, at, "a comma without another element after it") : next;
 }
 
-const scalarPattern = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?|true|false|null/y;
+const scalarPattern = /-?(?:0|[1-9][0-9]*)(?:\.\d\d*)?(?:[eE][+-]?\d\d*)?|true|false|null/y;
 
 function scanValue(scan: Scan, start: number, depth: number): number {
   const { text } = scan;

@@ -84,8 +84,8 @@ export function compareNumbers(a: string, b: string): number {
 
 /** The number is `sign * 0.digits * 10^exponent`, and its first digit is not 0. */
 function scientificOf(json: string): { readonly sign: number; readonly digits: string; readonly exponent: bigint } {
-  const [, minus, whole = "", fraction = "", exponent = "0"] = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?/.exec(json) ?? [];
-  const digits = (whole + fraction).replace(/^0+/, "");
+  const [, minus, whole = "", fraction = "", exponent = "0"] = /^(-?)(\d*)(?:\.(\d*))?(?:[eE]([+-]?\d\d*))?/.exec(json) ?? [];
+  const digits = (whole + fraction).replace(/^0*/, "");
   const sign = minus === "-" ? -1 : 1;
   return { sign: digits === "" ? 0 : sign, digits, exponent: BigInt(exponent) + BigInt(digits.length - fraction.length) };
 }

@@ -238,7 +238,7 @@ class Player {
         this.#acknowledged.set(key, value);
       if (value === undefined && found !== (expected ?? found)) this.violation = "acknowledged-lost";
     } catch (error) {
-      this.#say(`${address} fails ${what}: ${(error as ConcordError).code}`);
+      this.#say(`${address} fails ${what}: ${(error as ConcordError).code ?? String(error)}`);
     }
   }
 

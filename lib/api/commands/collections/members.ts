@@ -201,7 +201,7 @@ export function splitKeys([count, ...args]: Args): readonly [keys: Args, rest: A
 export function parseLimit([option, max, ...others]: Args): number {
   if (option === undefined) return Infinity;
   if (others.length > 0 || optionName(option) !== "LIMIT" || max === undefined) throw syntaxError("the only option is LIMIT limit");
-  if (!/^\d+$/.test(max.toString("latin1"))) throw new CommandError("ERR LIMIT can't be negative, and must be an integer");
+  if (!/^\d\d*$/.test(max.toString("latin1"))) throw new CommandError("ERR LIMIT can't be negative, and must be an integer");
   return parseIndex(max) || Infinity;
 }
 

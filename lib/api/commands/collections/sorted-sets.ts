@@ -65,7 +65,7 @@ export function additionsOf(members: readonly Scored[]): MemberChange[] {
 export function doubleIn(arg: Buffer): number {
   const text = arg.toString("latin1");
   if (/^[+-]?inf(?:inity)?$/i.test(text)) return text.startsWith("-") ? -Infinity : Infinity;
-  const number = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : NaN;
+  const number = /^[+-]?(?:\d\d*(?:\.\d*)?|\.\d\d*)(?:e[+-]?\d\d*)?$/i.test(text) ? Number(text) : NaN;
   // Adding 0 turns -0 into 0.
   return Number.isFinite(number) ? number + 0 : NaN;
 }

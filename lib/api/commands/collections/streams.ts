@@ -144,7 +144,7 @@ function parseNewId(arg: Buffer): (lastId: StreamId, nowMs: number) => StreamId 
       const now = streamId(BigInt(Math.floor(nowMs)), 0n);
       return now > lastId ? now : lastId + 1n;
     };
-  if (/^\d+-\*$/.test(text)) {
+  if (/^\d\d*-\*$/.test(text)) {
     const first = parseId(arg.subarray(0, -2));
     return (lastId) => (lastId >= first && lastId < first + ID_PART_MAX ? lastId + 1n : first);
   }

@@ -82,7 +82,7 @@ const SECONDS_MAX = 1e10;
 
 /** Throws HttpError. */
 export function millisecondsOf(ttl: unknown): number {
-  const seconds = typeof ttl === "number" || (typeof ttl === "string" && /^\d+(?:\.\d+)?$/.test(ttl)) ? Number(ttl) : NaN;
+  const seconds = typeof ttl === "number" || (typeof ttl === "string" && /^\d\d*(?:\.\d\d*)?$/.test(ttl)) ? Number(ttl) : NaN;
   if (seconds > 0 && seconds < SECONDS_MAX) return seconds * 1000;
   const shown = (JSON.stringify(ttl) ?? "").slice(0, 60);
   throw new HttpError(400, `"ttl" is ${shown}; it must be the number of seconds until the value expires, such as 60 or 0.5`);
