@@ -111,6 +111,7 @@ function playLocks(world: World, machines: readonly Machine[]): void {
   const value = Buffer.from("1");
   let held: Grant | undefined;
   let fence = 0;
+  let owners = 0;
   const onGranted = (grant: Grant): void => {
     world.log(() => `the lock is granted, at a time that is ${grant.errorMs} ms ahead`);
     if (held !== undefined && grant.trueMs - held.trueMs < LOCK_MS - ERROR_MS && !mayEndEarly(world, machines, held, grant))
@@ -128,7 +129,7 @@ function playLocks(world: World, machines: readonly Machine[]): void {
     for (let tick = 0; tick < FENCE_TICKS / 10; tick++) machine?.store!.stamps.next(machine.running!.clock.now().wallMs);
     const lock = { key: `${PREFIX}lock`, value, ttlMs: LOCK_MS, condition: { kind: "absent" } } as const;
     if (machine !== undefined) await acquire(world, machine, lock, onGranted);
-    if (machine !== undefined) await acquire(world, machine, { key: `${PREFIX}fence`, value }, onFenced);
+    if (machine !== undefined) await acquire(world, machine, { key: `${PREFIX}fence`, value: Buffer.from(String(++owners)) }, onFenced);
   };
   for (let atMs = 1_000; atMs < plan.endMs; atMs += 1_000)
     events.at(atMs + 500, () => {
@@ -146,8 +147,9 @@ async function acquire(world: World, machine: Machine, operation: KvOperation, o
   const asked = { nowMs: world.events.nowMs, trueMs: world.events.trueMs };
   const run = async (): Promise<Grant | undefined> => {
     await kv.write([operation]);
-    const { writtenMs, writtenTick = 0 } = kv.get(operation.key) ?? {};
-    if (writtenMs === undefined) return undefined;
+    const { value, writtenMs, writtenTick = 0 } = kv.get(operation.key) ?? {};
+    // If two turns share a batch, the number belongs to the second.
+    if (writtenMs === undefined || Buffer.compare(value!, operation.value!) !== 0) return undefined;
     return { ...asked, errorMs: errorOf(world, machine), fence: writtenMs * FENCE_TICKS + Math.min(writtenTick, FENCE_TICKS - 1) };
   };
   try {
