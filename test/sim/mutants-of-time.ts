@@ -65,6 +65,20 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     primary: true,
   },
   {
+    name: "power cuts: a primary returns to its own clock when its peers fall silent",
+    file: "lib/core/time/time-votes.ts",
+    find: "ballot.members > 1 && !ballot.isClockNew",
+    replace: "ballot.members < 1 && !ballot.isClockNew",
+    primary: true,
+  },
+  {
+    name: "power cuts: an election steps to the only clock that has a vote",
+    file: "lib/core/time/time-votes.ts",
+    find: "ballot.hasLocks ? all.length : clocks.length",
+    replace: "clocks.length",
+    primary: true,
+  },
+  {
     name: "power cuts: timestamps have more ticks than a fencing number",
     file: "lib/core/data/time.ts",
     find: "last.tick + 1 < FENCE_TICKS",
