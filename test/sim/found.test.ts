@@ -169,6 +169,12 @@ longTest("a voter that has just woken from a stall can be handed the role", asyn
   t.is((await simulate(generatePlan(1_798_860_270_061, { primary: "voters" }))).failure, undefined);
 });
 
+longTest("a write that a damaged voter loses before the history begins has still replaced its predecessor", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(1_799_050_651_992, { primary: "voters" }), { transcript: true });
+  t.is(failure, undefined);
+  t.true(...someOf(transcript, (line) => line.includes("writes lost on all disks")));
+});
+
 test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
   t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
 });

@@ -23,6 +23,8 @@ export interface WriteRecord {
   readonly observed: readonly Dot[];
   /** True for a client's write or delete; false for touches, sweeps and conflict resolution. */
   readonly isClients: boolean;
+  /** The node kept the voters' one history. Other writes are merged, and never discarded. */
+  readonly isInHistory: boolean;
   /** `void`: the batch was lost in a crash, so no node may ever see the write. `discarded`: it is not in the voters' one history. */
   state: "volatile" | "durable" | "void" | "discarded";
   /** The expected state after convergence. */
@@ -50,7 +52,7 @@ export class Ledger {
   }
 
   /** Records a newly issued dot. Returns undefined if the dot was issued before. */
-  issue(input: Pick<WriteRecord, "dot" | "key" | "node" | "run" | "sibling" | "observed" | "isClients">): WriteRecord | undefined {
+  issue(input: Omit<WriteRecord, "id" | "state" | "fate" | "uncertain" | "acknowledged">): WriteRecord | undefined {
     const id = dotKey(input.dot.incarnation, input.dot.counter);
     if (this.#byId.has(id)) return undefined;
     const record: WriteRecord = { id, state: "volatile", fate: "unknown", uncertain: false, acknowledged: false, ...input };

@@ -289,7 +289,8 @@ export class StoreObserver {
     const observed = given === undefined ? [...dotsOf(before), ...lost] : isNodesRemoval ? given : withCopiesOf(given, before);
     if (submitted.isTouch === true) this.#checkTouch(before, observed, sibling);
     const isClients = !isNodes && submitted.isTouch !== true;
-    const record = ledger.issue({ dot, key, node: this.#node, run: this, sibling, observed, isClients });
+    const isInHistory = this.#store.history !== undefined;
+    const record = ledger.issue({ dot, key, node: this.#node, run: this, sibling, observed, isClients, isInHistory });
     if (record === undefined) return this.#fail("dot-issued-twice", `${this.#name(dot)} was issued before`);
     if (ledger.name(dot.incarnation, this.#node)) coverage.count("new-incarnation");
     if (submitted.retiredIncarnation === dot.incarnation)

@@ -42,7 +42,7 @@ export class VoterChecks {
     this.#machines = machines;
     this.#isPromised = world.plan.primary!.voters![0]!.fromMs === 0;
     world.mayLoseData = (node) => this.#mayLoseData(node);
-    world.mayDiscard = (dot) => !this.#everShown.has(dot);
+    world.mayDiscard = (dot) => world.ledger.find(dot)?.isInHistory === true && !this.#everShown.has(dot);
     const { linkMs, diskMs } = world.plan.settings;
     // A round trip of up to 800 ms leaves next to nothing of a lease.
     if (linkMs <= 50 && diskMs <= 20) this.#checkService();
