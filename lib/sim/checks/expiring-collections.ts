@@ -5,7 +5,7 @@
 import type { NodeKv } from "../../cluster/kv/kv.ts";
 import { deadlineIn } from "../../core/collections/deadline.ts";
 import { additionsIn, deadlineKey, placeOf } from "../../core/collections/entries.ts";
-import type { Siblings } from "../../core/data/entry.ts";
+import type { Sibling, Siblings } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { membersPrefix, ownerOf } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -93,6 +93,7 @@ export function scheduleExpiringClients(world: World, machines: readonly Machine
 
 /** Call this when the nodes have converged. */
 export function checkExpiringCollections(world: World, machines: readonly Machine[]): void {
+  const positionOf = ({ dot }: Sibling): number => world.ledger.records.indexOf(world.ledger.find(dot)!);
   for (const key of [HASH, LIST])
     for (const { name, store, kv } of holdersOf(world, machines, key)) {
       const collection = kv.get(key)?.collection;
@@ -100,10 +101,13 @@ export function checkExpiringCollections(world: World, machines: readonly Machin
       const deadline = deadlineIn(store.read(deadlineKey(key)));
       // A member that an `EXPIRE` has seen gets a TTL, also if a concurrent one has set the deadline.
       const setMs = store.read(deadlineKey(key)).map(({ stamp }) => stamp.ms);
+      // After the time was set back, such a member has the later timestamp.
+      const setAt = Math.max(...store.read(deadlineKey(key)).map(positionOf));
       const coveredMs = deadline === undefined || deadline.expiresAtMs === 0 ? -1 : Math.max(deadline.coversUntilMs, ...setMs);
       const stored = [...store.collections.entriesUnder(membersPrefix(key))].filter(([entry]) => entry !== deadlineKey(key));
       const ids = stored.map(([entry]) => placeOf(entry).id);
-      const isLate = (siblings: Siblings): boolean => additionsIn(siblings).some(({ stamp }) => stamp.ms > coveredMs);
+      const isLate = (siblings: Siblings): boolean =>
+        additionsIn(siblings).some((added) => coveredMs < 0 || (added.stamp.ms > coveredMs && positionOf(added) > setAt));
       const isMissing = stored.some(([, siblings], at) => isLate(siblings) && !shown.includes(ids[at]!));
       // A hash that was stored whole, before all peers had answered, has members and a TTL of its own.
       const isWrong = store.read(key).length === 0 && (isMissing || shown.some((id) => !ids.includes(id)));
