@@ -8,7 +8,6 @@ import type { Partition } from "../../core/data/placement.ts";
 import { allPartitions, partitionOf } from "../../core/partitions/slots.ts";
 import { sameSummary } from "../../core/wire/message.ts";
 import { checkHolders } from "../checks/convergence.ts";
-import { losesFolder } from "../plan.ts";
 import { machineAt } from "../world/address-aliases.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
@@ -60,14 +59,11 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   const running = machines.filter(({ isRunning }) => isRunning);
   // A node that has both moved and lost its folder does not replace its former self.
   const hasMoved = (address: string) => (world.addresses.get(machineAt(address)) ?? address) !== address;
-  // Nor does a member that takes over its address, as a copied folder does whose original never returns.
-  const lostDisks = world.plan.faults.flatMap((fault) => (losesFolder(fault) && "node" in fault ? world.disks.get(fault.node) : []));
-  const isLostDisk = (disk: Machine["disk"]) => disk.isRetired || lostDisks.includes(disk);
+  // Nor does a member that takes over its address, as a copied folder does whose original is gone, or has taken a new id.
+  const keepsCopiedId = ({ id, copiedId }: Machine) => id === copiedId && machines.filter((other) => other.id === id).length === 1;
   // Its address may be the only way to reach it, so the operator waits until it has met a peer.
   const hasMet = (machine: Machine) => machines.length === 1 || machine.running!.node.replica.membership.peers().some(({ isUp }) => isUp);
-  const takers = running
-    .filter(({ id, original }) => original !== undefined && isLostDisk(original.disk) && id === original.id)
-    .filter(hasMet);
+  const takers = running.filter(keepsCopiedId).filter(hasMet);
   const isTakenOver = (id: string, address: string) => id !== "" && takers.some(({ name }) => name === machineAt(address));
   const isGone = (id: string, address: string) =>
     machines.every((machine) => machine.id !== id) && (hasMoved(address) || isTakenOver(id, address));

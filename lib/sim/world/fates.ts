@@ -11,7 +11,7 @@ interface Folder {
   readonly disk: Disk;
   readonly clock: MachineClock;
   id: string | undefined;
-  original: Pick<Folder, "disk" | "id"> | undefined;
+  copiedId: string | undefined;
   remembered: Remembered | undefined;
   backedUp: readonly BackedUpMember[] | undefined;
   voterRecord: VoterRecord | undefined;
@@ -57,5 +57,5 @@ function copyFolder({ id, disk, clock, remembered }: Folder, to: Folder): void {
   to.disk.copyFrom(disk);
   to.id = id;
   to.remembered = remembered;
-  to.original = { disk, id };
+  to.copiedId = id;
 }

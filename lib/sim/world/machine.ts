@@ -62,8 +62,8 @@ export class Machine implements Receiver {
   readonly clock: MachineClock;
   /** The node id saved in the data directory. */
   id: string | undefined;
-  /** The machine whose data directory was copied here, and the id that came with it. */
-  original: { readonly disk: Disk; readonly id: string | undefined } | undefined;
+  /** The id that came with the copy of another machine's data directory. */
+  copiedId: string | undefined;
   /** The member list saved in the data directory. */
   remembered: Remembered | undefined;
   /** The members that a restore has put into the data directory. */
