@@ -175,6 +175,15 @@ longTest("a write that a damaged voter loses before the history begins has still
   t.true(...someOf(transcript, (line) => line.includes("writes lost on all disks")));
 });
 
+for (const [seed, title] of [
+  [1_799_055_054_890, "a deadline covers a member that it has seen, whose timestamp is from before the time was set back"],
+  [1_799_055_055_147, "a ring settles once the member is forgotten whose address a second copy of a folder has taken"],
+  [1_799_055_055_338, "a touch may outlast a deletion that was never pushed, if the deleting node hands over the partition"],
+] as const)
+  longTest(title, async (t) => {
+    t.is((await simulate(generatePlan(seed, { ring: "zones" }))).failure, undefined);
+  });
+
 test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
   t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
 });

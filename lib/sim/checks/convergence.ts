@@ -29,7 +29,7 @@ export function checkHolders(world: World, groups: readonly (readonly Machine[])
   for (const [partition, holders] of groups.entries()) checkBytes(world, holders, world.plan.ring === undefined ? "" : prefixOf(partition));
   const holdersOf = (key: EntryKey) => groups[partitionOf(key)]!;
   checkLedger(world, (key) => holdersOf(key)[0]!);
-  checkTouches(world, (key) => holdersOf(key)[0]!);
+  checkTouches(world, holdersOf);
   world.merging.checkEnd(world, (key) => holdersOf(keyToBytes(key)).map((machine) => textAt(machine, key)));
   const keys = new Set(world.ledger.records.flatMap(({ key }) => (isOfCollection(key) ? [] : keyFromBytes(key))));
   for (const machine of new Set(groups.flat())) {

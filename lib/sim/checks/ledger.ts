@@ -32,6 +32,8 @@ export interface WriteRecord {
   /** Data loss changed the fate, and frames in flight may change it back. */
   uncertain: boolean;
   acknowledged: boolean;
+  /** Another node has received this deletion together with the dots that it removes, as a push brings it. */
+  wasPushed?: true;
 }
 
 /** What one disk holds. */

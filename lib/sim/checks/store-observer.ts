@@ -227,6 +227,9 @@ export class StoreObserver {
       return change;
     };
     store.merge = (...args) => {
+      const { gone } = args[0];
+      for (const record of gone.flatMap((dot) => this.#world.ledger.find(dot) ?? []))
+        if (record.observed.every((seen) => gone.some((dot) => sameDot(dot, seen)))) record.wasPushed = true;
       this.#merging = true;
       try {
         return merge(...args);

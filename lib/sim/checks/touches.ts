@@ -7,20 +7,22 @@ import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
 /** Checks only one holder of each key, because all are equal. Skipped if a disk lost data. */
-export function checkTouches(world: World, holderOf: (key: EntryKey) => Machine): void {
+export function checkTouches(world: World, holdersOf: (key: EntryKey) => readonly Machine[]): void {
   if (world.lastLossMs !== -Infinity) return;
   const { ledger } = world;
   const ended = new Map<DotKey, Dot>();
-  for (const { isClients, state, observed, dot, sibling } of ledger.records) {
+  for (const { isClients, state, observed, dot, sibling, key, node, wasPushed } of ledger.records) {
     // Skip replacements with a TTL, which may have expired without a trace.
     if (!isClients || state !== "durable" || (sibling !== undefined && sibling.expiresAtMs !== 0)) continue;
+    // Without a push, only the deleting node can remove a copy (lib/cluster/expiry/PROTOCOL.md, "A deletion beside an extension").
+    if (sibling === undefined && !wasPushed && holdersOf(key).every(({ name }) => name !== node)) continue;
     // A touch within another command counts as a client's write, but does not end the value that it copies.
     for (const write of observed.map((seen) => writeOf(ledger.find(seen)?.sibling, seen)))
       if (write !== writeOf(sibling, dot)) ended.set(write, dot);
   }
   const keys = new Set<EntryKey>(ledger.records.map(({ key }) => key));
   for (const key of keys) {
-    const { disk, running } = holderOf(key);
+    const { disk, running } = holdersOf(key)[0]!;
     const record = disk.entry(key);
     const shown = record === undefined ? undefined : latestOf(decodeSiblings(record), running!.clock.now().wallMs);
     if (shown?.touched === undefined) continue;
