@@ -184,6 +184,10 @@ for (const [seed, title] of [
     t.is((await simulate(generatePlan(seed, { ring: "zones" }))).failure, undefined);
   });
 
+longTest("the removal of an expired copy names the copy before it, which a rebuilt context has lost", async (t) => {
+  t.is((await simulate(generatePlan(1_799_057_216_057))).failure, undefined);
+});
+
 test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
   t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
 });

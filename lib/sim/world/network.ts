@@ -5,6 +5,7 @@
  * The network also checks outgoing messages: they must contain only durable data and fit the frame limit.
  */
 import { decodeSiblings } from "../../core/data/codec.ts";
+import { includesDot, type Dot } from "../../core/data/dot.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import { decodeFrame, encodeFrame, FRAME_BYTES_MAX } from "../../core/wire/frame.ts";
 import { isStreamed, rowOf, type CopyMessage, type Message } from "../../core/wire/message.ts";
@@ -242,7 +243,10 @@ export class Network {
     for (const { key, record, gone } of isBare ? [message.entry] : message.entries) {
       const siblings = record.length === 0 ? [] : decodeSiblings(record);
       // A dot reported as gone must still be in the context: reporting a lost dot as gone would delete it on the peer.
-      const dot = gone.find((other) => !disk.knows(other)) ?? dotsOf(siblings).find((other) => !disk.knewUntilNow(other));
+      // Only a removed copy may name an earlier one, which it had replaced, and which a rebuilt context lacks.
+      const replaced = gone.flatMap((copy) => (disk.knows(copy) && this.#world.ledger.find(copy)?.sibling?.touched?.expiringSince) || []);
+      const isUnknown = (other: Dot): boolean => !disk.knows(other) && !includesDot(replaced, other);
+      const dot = gone.find(isUnknown) ?? dotsOf(siblings).find((other) => !disk.knewUntilNow(other));
       if (dot !== undefined) {
         this.#world.fail("sent-before-durable", `${from} sends ${this.#world.ledger.label(dot)} of ${key} before it is durable there`);
       }
