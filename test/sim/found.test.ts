@@ -188,6 +188,10 @@ longTest("the removal of an expired copy names the copy before it, which a rebui
   t.is((await simulate(generatePlan(1_799_057_216_057))).failure, undefined);
 });
 
+longTest("a spoke's late pong does not set back the time of a cluster whose clocks are right", async (t) => {
+  t.is((await simulate(generatePlan(1_799_057_220_872))).failure, undefined);
+});
+
 test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
   t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
 });

@@ -35,8 +35,8 @@ export class Poller {
   #lastPollMs = -Infinity;
   #waiting: Answer[] = [];
   #queue: QueuedMessage[] = [];
-  /** Exchange numbers of the messages that have no reply yet, oldest first. */
-  readonly #unanswered = new Set<number>();
+  /** When each message that has no reply yet was first sent, by its exchange number, oldest first. */
+  readonly #unanswered = new Map<number, number>();
   #lastPing = 0;
   /** When the last unanswered ping was sent. */
   #pingedMs = -Infinity;
@@ -79,8 +79,8 @@ export class Poller {
       if (nowMs - this.#pingedMs < PING_AGAIN_MS) return;
       this.#pingedMs = nowMs;
     }
-    this.#unanswered.add(message.exchange);
-    if (this.#unanswered.size > MESSAGES_MAX) this.#unanswered.delete(this.#unanswered.values().next().value!);
+    if (!this.#unanswered.has(message.exchange)) this.#unanswered.set(message.exchange, nowMs);
+    if (this.#unanswered.size > MESSAGES_MAX) this.#unanswered.delete(this.#unanswered.keys().next().value!);
     // The newest poll has the connection that is most likely to work.
     const answer = this.#waiting.pop();
     if (answer !== undefined) {
@@ -100,13 +100,17 @@ export class Poller {
 
   /**
    * Returns the reply to pass to the node, or undefined if it matches no request. The node accepts only the pong for its last ping. Polling
-   * is slow, so any pong is relabelled as that one.
+   * is slow, so any pong is relabelled as that one. That hides its age, so the error of its time report grows by it.
    */
-  matchReply(reply: Message): Message | undefined {
+  matchReply(reply: Message, nowMs: number): Message | undefined {
+    const sentMs = this.#unanswered.get(reply.exchange)!;
     if (!this.#unanswered.delete(reply.exchange)) return undefined;
     if (reply.kind !== "pong") return reply;
     this.#pingedMs = -Infinity;
-    return { ...reply, exchange: this.#lastPing, isPolled: true };
+    const pong = { ...reply, exchange: this.#lastPing, isPolled: true };
+    const time = reply.extras?.time;
+    if (time === undefined || reply.exchange === this.#lastPing) return pong;
+    return { ...pong, extras: { ...reply.extras, time: { ...time, errorMs: time.errorMs + nowMs - sentMs } } };
   }
 
   /** The queued messages that have not timed out. */

@@ -174,7 +174,7 @@ export class ReversePolling implements Transport {
   /** Handles a poller's reply. Returns false if it matches no outstanding request. */
   acceptReply(reply: Message): boolean {
     for (const [address, poller] of this.#pollers) {
-      const matched = poller.matchReply(reply);
+      const matched = poller.matchReply(reply, this.#nowMs);
       if (matched === undefined) continue;
       this.#deps.node.receive(address, matched);
       return true;

@@ -4,6 +4,8 @@ import { createPeerList } from "../../../lib/cluster/membership/membership.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { WAIT_MS } from "../../../lib/core/wire/transport.ts";
+import { TRUST } from "../../../lib/core/time/time-report.ts";
+import { Poller } from "../../../lib/cluster/node/poller.ts";
 import { ReversePolling } from "../../../lib/cluster/node/reverse-poll.ts";
 import { at } from "../../support/deterministic.ts";
 import { compared, including, related } from "../../support/explained.ts";
@@ -356,4 +358,16 @@ test("a poller keeps a suffixed address only while a member has that route", (t)
   membership.remove(member);
   poll();
   t.deepEqual(senders, ["shop#41414141", "shop#41414141", "shop"]);
+});
+
+test("only a pong that stands in for a later one has its age added to the error of its time", (t) => {
+  const poller = new Poller(5_000, () => undefined);
+  const ping = { kind: "ping", name: "a", address: "a", instance: "a", summary } as const;
+  const time = { ms: 1, clockMs: 1, guessMs: 1, errorMs: 20, ageMs: 0, trust: TRUST.sure };
+  const errorOf = (exchange: number) =>
+    poller.matchReply({ ...ping, kind: "pong", exchange, extras: { time } }, 7_100)?.extras?.time?.errorMs;
+  poller.send({ ...ping, exchange: 1 }, 0);
+  poller.send({ ...ping, exchange: 1 }, 3_000);
+  poller.send({ ...ping, exchange: 2 }, 7_000);
+  t.deepEqual([errorOf(1), errorOf(2)], [7_120, 20]);
 });
