@@ -82,12 +82,10 @@ function writeBrief(world: World, machine: Machine): void {
   const errorMs = errorOf(world, machine);
   world.events.after(SWEPT_ONCE_MS, () => write(machine, { key, value: Buffer.from("1"), ttlMs: BRIEF_TTL_MS }));
   let isSameTime = true;
-  // The time may step, and return.
-  for (let afterMs = 500; afterMs <= FREED_WITHIN_MS; afterMs += 500)
-    world.events.after(
-      afterMs,
-      () => (isSameTime &&= machine.running === running && Math.abs(errorOf(world, machine) - errorMs) < ERROR_MS),
-    );
+  // The time may step, and return. Once it is confirmed, the sweep first removes all older values that it has held.
+  const isSameGuess = () =>
+    machine.running === running && running.clock.time.isGuessed && Math.abs(errorOf(world, machine) - errorMs) < ERROR_MS;
+  for (let afterMs = 500; afterMs <= FREED_WITHIN_MS; afterMs += 500) world.events.after(afterMs, () => (isSameTime &&= isSameGuess()));
   world.events.after(FREED_WITHIN_MS, () => {
     if (isSameTime && holds(machine, key)) world.fail("expired-kept", `${name} still holds ${key}, which it has written itself`);
   });
