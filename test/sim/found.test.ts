@@ -192,6 +192,14 @@ longTest("a spoke's late pong does not set back the time of a cluster whose cloc
   t.is((await simulate(generatePlan(1_799_057_220_872))).failure, undefined);
 });
 
+longTest("a node whose guess is confirmed sweeps the values that it has held before its latest ones", async (t) => {
+  t.is((await simulate(generatePlan(1_799_058_475_189))).failure, undefined);
+});
+
+longTest("an emptied node still waits for a source that takes a new id", async (t) => {
+  t.is((await simulate(generatePlan(1_799_058_476_784))).failure, undefined);
+});
+
 test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
   t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
 });

@@ -96,8 +96,9 @@ export class FullShare implements Share {
   }
 
   #meet(member: Peer): void {
-    if (this.#met.get(member) === member.instance) return;
-    this.#met.set(member, member.instance);
+    // A twin that takes a new id is no longer the source that it was, but still has its data.
+    if (this.#met.get(member) === member.id + member.instance) return;
+    this.#met.set(member, member.id + member.instance);
     if (member.isInSync) this.#strike((source) => source === member);
     else if (this.#isAhead(member)) this.#add(member);
   }
