@@ -200,6 +200,10 @@ longTest("an emptied node still waits for a source that takes a new id", async (
   t.is((await simulate(generatePlan(1_799_058_476_784))).failure, undefined);
 });
 
+longTest("a new spoke still waits for a hub that has become filled during its copy", async (t) => {
+  t.is((await simulate(generatePlan(1_799_059_469_519))).failure, undefined);
+});
+
 test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
   t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
 });

@@ -57,7 +57,9 @@ export class FullShare implements Share {
     if (again?.summary !== undefined) this.#met.set(again, "");
     if (event.kind === "repair-ended" && hasReceivedAll(event.receipt)) {
       const peer = membership.find(event.receipt.peer);
-      if (peer !== undefined) this.#onCopied(peer, this.#isRepairFromFilled);
+      // A peer that has become filled during the repair has given a partial copy, and no longer names its own sources.
+      const isOutdated = this.#isRepairFromFilled === false && peer?.fillState?.isFilled === true && this.#hasMore(peer);
+      if (peer !== undefined && !isOutdated) this.#onCopied(peer, this.#isRepairFromFilled);
     }
     if (event.kind === "repair-ended" || event.kind === "in-sync") for (const member of membership.peers()) this.#compare(member);
   }
