@@ -204,6 +204,10 @@ longTest("a new spoke still waits for a hub that has become filled during its co
   t.is((await simulate(generatePlan(1_799_059_469_519))).failure, undefined);
 });
 
+longTest("after a long suspend, a primary's guess may follow its own clock and that of the first peer to answer", async (t) => {
+  t.is((await simulate(generatePlan(1_799_060_402_023, { primary: "voters" }))).failure, undefined);
+});
+
 test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
   t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
 });

@@ -6,7 +6,7 @@ import { TRUST, type TimeReport } from "./time-report.ts";
 export const SLEW_SHARE = 0.01;
 
 /** How long a peer's report stays valid. */
-const REPORT_VALID_MS = 600_000;
+export const REPORT_VALID_MS = 600_000;
 
 /** Reports with a greater uncertainty are ignored. */
 const ERROR_MS_MAX = 15_000;

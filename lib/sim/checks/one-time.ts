@@ -11,6 +11,7 @@ import { FENCE_TICKS } from "../../core/data/time.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
 import { runConfirmed } from "../../core/routing/confirmed.ts";
+import { REPORT_VALID_MS } from "../../core/time/peer-times.ts";
 import { ENDING_MS, FIRST_CUT_MS, SHORT_LEAP_MS } from "../generate/power-cuts.ts";
 import { EPOCH_MS } from "../world/clock.ts";
 import type { Machine } from "../world/machine.ts";
@@ -103,6 +104,7 @@ interface Grant {
   readonly trueMs: number;
   /** The time of the node that has granted it, minus the true time. */
   readonly errorMs: number;
+  readonly isGuessed: boolean;
 }
 
 /** One lock is never released, and clients keep asking for it. Another one has a new owner at each turn. */
@@ -143,14 +145,19 @@ function playLocks(world: World, machines: readonly Machine[]): void {
 
 async function acquire(world: World, machine: Machine, operation: KvOperation, onGranted: (grant: Grant) => void): Promise<void> {
   if (!isDeciding(machine)) return;
-  const { kv, node } = machine.running!;
+  const { kv, node, clock } = machine.running!;
   const asked = { nowMs: world.events.nowMs, trueMs: world.events.trueMs };
   const run = async (): Promise<Grant | undefined> => {
     await kv.write([operation]);
     const { value, writtenMs, writtenTick = 0 } = kv.get(operation.key) ?? {};
     // If two turns share a batch, the number belongs to the second.
     if (writtenMs === undefined || Buffer.compare(value!, operation.value!) !== 0) return undefined;
-    return { ...asked, errorMs: errorOf(world, machine), fence: writtenMs * FENCE_TICKS + Math.min(writtenTick, FENCE_TICKS - 1) };
+    return {
+      ...asked,
+      errorMs: errorOf(world, machine),
+      isGuessed: clock.time.isGuessed,
+      fence: writtenMs * FENCE_TICKS + Math.min(writtenTick, FENCE_TICKS - 1),
+    };
   };
   try {
     const grant = await (node.primary === undefined ? run() : runConfirmed(node.primary, true, run));
@@ -166,11 +173,13 @@ function mayEndEarly({ plan }: World, machines: readonly Machine[], first: Grant
     if (fault.kind === "restart-clock" || fault.kind === "clock") return fault.atMs;
     return fault.kind === "cut" ? fault.untilMs : [];
   });
-  const isUnsettled = [...changesMs, plan.endMs - ENDING_MS + 5_000].some(
-    (atMs) => first.nowMs - SETTLING_MS <= atMs && atMs <= second.nowMs,
-  );
+  const isRecent = (atMs: number): boolean => first.nowMs - SETTLING_MS <= atMs && atMs <= second.nowMs;
+  const isUnsettled = [...changesMs, plan.endMs - ENDING_MS + 5_000].some(isRecent);
   // A clock that shows 1970 has no vote.
   const offsetsMs = machines.map(({ clock }) => clock.offsetMs).filter((offsetMs) => offsetMs !== -EPOCH_MS);
   const followsClocks = ({ errorMs }: Grant) => offsetsMs.every((offsetMs) => Math.abs(offsetMs - errorMs) <= NEAR_MS);
-  return isUnsettled || (followsClocks(second) && !followsClocks(first));
+  // A long leap outlasts the peers' reports, as a long split does. The first peer to answer is then the only one in reach.
+  const meetsAgain = plan.faults.some((fault) => fault.kind === "leap" && fault.byMs > REPORT_VALID_MS && isRecent(fault.atMs));
+  const isBacked = offsetsMs.filter((offsetMs) => Math.abs(offsetMs - second.errorMs) <= NEAR_MS).length > 1;
+  return isUnsettled || (first.isGuessed && meetsAgain && isBacked) || (followsClocks(second) && !followsClocks(first));
 }
