@@ -211,8 +211,10 @@ export class Scene {
     const lines = await this.#clone.run(`${command}\nprintf '\\nexit code %s\\n' $?`);
     // redis-cli exits with 0 after an error reply.
     const isErrorReply = text.startsWith("redis-cli") && lines.some((line) => /^[A-Z]{3,} /.test(line));
-    if (lines.at(-1) !== "exit code 0" || isErrorReply) throw new Error(`${page}: ${text} failed\n${lines.join("\n")}`);
-    return lines.slice(0, -1).filter((line) => line !== "");
+    // Standard error has its own pipe, so its lines may follow the exit code.
+    const endAt = lines.findLastIndex((line) => line.startsWith("exit code "));
+    if (lines[endAt] !== "exit code 0" || isErrorReply) throw new Error(`${page}: ${text} failed\n${lines.join("\n")}`);
+    return lines.filter((line, at) => line !== "" && at !== endAt);
   }
 
   async #inBackground({ page, text }: Example, command: string): Promise<readonly string[]> {
