@@ -204,6 +204,10 @@ longTest("a new spoke still waits for a hub that has become filled during its co
   t.is((await simulate(generatePlan(1_799_059_469_519))).failure, undefined);
 });
 
+longTest("an emptied node that crashes just after it has met its source still waits for it", async (t) => {
+  t.is((await simulate(generatePlan(1_799_064_764_876))).failure, undefined);
+});
+
 longTest("after a long suspend, a primary's guess may follow its own clock and that of the first peer to answer", async (t) => {
   t.is((await simulate(generatePlan(1_799_060_402_023, { primary: "voters" }))).failure, undefined);
 });

@@ -109,4 +109,16 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
     find: " || history?.hasEmptyPoint === true",
     replace: "",
   },
+  {
+    name: "first copy: a source is saved as a member only on the next tick",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: " && this.#deps.isFilled()",
+    replace: "",
+  },
+  {
+    name: "first copy: a repair from a peer that has become filled meanwhile ends the wait",
+    file: SHARE,
+    find: " && !isOutdated",
+    replace: "",
+  },
 ];

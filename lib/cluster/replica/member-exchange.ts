@@ -63,6 +63,7 @@ interface Deps {
   readonly random: Random;
   /** Nothing has ever been written here. */
   readonly isNew: () => boolean;
+  readonly isFilled: () => boolean;
   /** See `Peering` in placement.ts. */
   readonly peering: { readonly pingsEverybody: boolean; readonly staysMember: boolean };
 }
@@ -284,12 +285,13 @@ export class MemberExchange implements GossipView {
 
   /**
    * The member is up. Until the cluster has an id, only the member list records which nodes belong together, so it is saved immediately
-   * instead of on the next tick. Configured peers are known after a crash anyway.
+   * instead of on the next tick. So it is while this node fills, because it stops waiting for a source that is no member after a crash.
+   * Configured peers are known anyway.
    */
   onUp({ listed }: Peer): Output[] {
     this.admission.onUp();
     this.relays.onChange();
-    return listed || this.#identity.hasId ? [] : this.#announceIfChanged();
+    return listed || (this.#identity.hasId && this.#deps.isFilled()) ? [] : this.#announceIfChanged();
   }
 
   /** A node that is given data is in contact, also if this node cannot reach it. That is saved before the data leaves. */
