@@ -2,6 +2,7 @@
  * Reverse polls (lib/cluster/node/reverse-poll.ts) over HTTP. A request is either a long-polling ping or the reply to a message that a poll
  * returned.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { runDeferred } from "../../core/steps.ts";
 import { decodeSteps, encodeSteps } from "../../core/wire/frame.ts";
 import type { Message } from "../../core/wire/message.ts";
@@ -18,8 +19,15 @@ export type HttpReversePoll = (
   onMoving?: () => void,
 ) => void;
 
+/** After this time an upload no longer holds back a repeat of its page, because its connection may be dead. */
+const REPEAT_AFTER_MS = 120_000;
+
 /** `address` is this node's address, as in its pings. */
-export function createHttpReversePoll(transport: Pick<HttpTransport, "request">, address: string): HttpReversePoll {
+export function createHttpReversePoll(
+  transport: Pick<HttpTransport, "request">,
+  address: string,
+  repeatAfterMs = REPEAT_AFTER_MS,
+): HttpReversePoll {
   const send = async (to: string, message: Message, waits: boolean, onMoving?: () => void): Promise<Message | undefined | "failed"> => {
     const frame = await runDeferred(encodeSteps(message), setImmediate);
     const replyTo = frame.length < UPLOAD_BYTES_MIN ? {} : { [REPLY_HEADER]: String(message.exchange) };
@@ -34,7 +42,22 @@ export function createHttpReversePoll(transport: Pick<HttpTransport, "request">,
     const decoded = status === 200 ? await runDeferred(decodeSteps(body), setImmediate) : undefined;
     return decoded?.ok === true ? decoded.message : "failed";
   };
-  return (to, message, waits, onResult, onMoving) => {
-    send(to, message, waits, onMoving).then(onResult, () => onResult("failed"));
+  // A peer that cannot see an upload move asks for the same page again. The copies would share the link, so only the latest waits its turn.
+  const repeats = new Map<string, (() => void) | undefined>();
+  const poll: HttpReversePoll = (to, message, waits, onResult, onMoving) => {
+    const page = message.kind === "repair-answer" && message.entries.length > 0 ? `${to} ${message.entries[0]!.key}` : undefined;
+    if (page !== undefined && repeats.has(page)) {
+      repeats.set(page, () => poll(to, message, waits, onResult, onMoving));
+      return;
+    }
+    const sent = send(to, message, waits, onMoving).then(onResult, () => onResult("failed"));
+    if (page === undefined) return;
+    repeats.set(page, undefined);
+    void Promise.race([sent, sleep(repeatAfterMs, undefined, { ref: false })]).then(() => {
+      const repeat = repeats.get(page);
+      repeats.delete(page);
+      repeat?.();
+    });
   };
+  return poll;
 }
