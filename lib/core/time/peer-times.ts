@@ -1,4 +1,5 @@
 /** The latest time report of each peer. Reports are stored relative to the monotonic clock, so they advance as time passes. */
+import { AGREE_MS } from "./agreement.ts";
 import type { Vote } from "./time-votes.ts";
 import { TRUST, type TimeReport } from "./time-report.ts";
 
@@ -54,12 +55,14 @@ export class PeerTimes {
   voteOf(peer: string, shiftMs: number, monotonicMs: number, primary?: string): Vote | undefined {
     const sample = this.#samples.get(peer);
     if (sample === undefined) return undefined;
-    const { from, report, errorMs, atMs } = sample;
+    const { from, report, atMs } = sample;
+    // Both nodes may have slewed since.
+    const errorMs = sample.errorMs + 2 * SLEW_SHARE * (monotonicMs - atMs);
     return {
       aheadMs: report.ms - atMs - shiftMs,
       clockAheadMs: report.clockMs - atMs - shiftMs,
-      // Both nodes may have slewed since.
-      errorMs: errorMs + 2 * SLEW_SHARE * (monotonicMs - atMs),
+      errorMs,
+      isPrompt: errorMs - report.errorMs <= AGREE_MS,
       ageMs: report.ageMs + monotonicMs - atMs,
       isConfirmed: report.trust !== TRUST.guessed,
       // Before its election it may have had another time.
