@@ -208,6 +208,18 @@ longTest("an emptied node that crashes just after it has met its source still wa
   t.is((await simulate(generatePlan(1_799_064_764_876))).failure, undefined);
 });
 
+longTest("a write that all disks had lost, and that a dead process's push brings back, needs no second copy", async (t) => {
+  t.is((await simulate(generatePlan(1_799_065_659_558))).failure, undefined);
+});
+
+longTest("the operator restarts a node whose storage has failed in a check for space", async (t) => {
+  t.is((await simulate(generatePlan(1_799_066_265_006, { primary: "voters" }))).failure, undefined);
+});
+
+longTest("nodes that confirm their time from one slow pong end with one time", async (t) => {
+  t.is((await simulate(generatePlan(1_799_066_265_083, { primary: "voters" }))).failure, undefined);
+});
+
 longTest("after a long suspend, a primary's guess may follow its own clock and that of the first peer to answer", async (t) => {
   t.is((await simulate(generatePlan(1_799_060_402_023, { primary: "voters" }))).failure, undefined);
 });

@@ -102,7 +102,8 @@ class Operator {
       this.#world.plan.primary?.voters !== undefined && (disk.isLive(dot) || !disk.knows(dot));
     const revived = deleted.find((record) => !isRewound(record) && fateOf(record, all) === "live");
     if (revived !== undefined) this.#world.fail("only-copy", `${name} may stop, but no other disk knows that ${revived.key} was replaced`);
-    for (const record of records.filter(({ dot }) => disk.isLive(dot))) {
+    // A write that all disks had lost can only come from a dead process, whose late push looks like one of its successor.
+    for (const record of records.filter(({ dot, fate }) => disk.isLive(dot) && fate !== "unknown")) {
       const what = `${name} may stop, but ${this.#world.ledger.label(record.dot)} of ${record.key}`;
       if (fateOf(record, all) === "unknown") this.#world.fail("only-copy", `${what} is on no other disk`);
       if (record.node === name && fateOf(record, fit) === "unknown") this.#world.fail("unfit-copy", `${what} has no copy that counts`);

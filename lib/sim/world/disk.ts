@@ -70,6 +70,8 @@ export class Disk {
   /** The rows that the last batch since the opening has replaced. */
   #beforeLastBatch: readonly StorageChange[] | undefined;
   state: DiskState = "well";
+  /** The open storage rejects every batch from its first failed one on. */
+  error: ConcordError | undefined;
   /** Until then it has no space for a value of the largest size. The small values of the simulated clients still fit. */
   fullUntilMs = 0;
   /** A full disk refuses values from this size on. */
@@ -267,7 +269,7 @@ export class Disk {
 
   open(listener: BatchListener): Storage & Bounded {
     const generation = ++this.#generation;
-    let error: ConcordError | undefined;
+    this.error = undefined;
     this.#beforeLastBatch = undefined;
     return {
       get: (key) => {
@@ -283,7 +285,7 @@ export class Disk {
       write: (batch) =>
         new Promise((resolve, reject) => {
           if (generation !== this.#generation) return;
-          if (error !== undefined) return reject(error);
+          if (this.error !== undefined) return reject(this.error);
           const pending = { batch, fate: listener.onSubmitted() };
           this.#pending = pending;
           this.#deps.after(this.#deps.delayMs(), () => {
@@ -293,9 +295,9 @@ export class Disk {
             if (applied) this.#apply(batch);
             if (applied) pending.fate?.durable();
             else pending.fate?.lost();
-            error = errorOf(this.state);
-            if (error === undefined) resolve();
-            else reject(error);
+            this.error = errorOf(this.state);
+            if (this.error === undefined) resolve();
+            else reject(this.error);
           });
         }),
       close: () => Promise.resolve(),

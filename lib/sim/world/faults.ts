@@ -259,7 +259,7 @@ export class Faults {
   /** The disk is replaced or has free space again, and the operator restarts the node. */
   #repairDisk(machine: Machine): void {
     machine.disk.state = "well";
-    if ((this.#down.get(machine.name) ?? 0) > 0 || !machine.hasFailed) return;
+    if ((this.#down.get(machine.name) ?? 0) > 0 || (!machine.hasFailed && machine.disk.error === undefined)) return;
     machine.crash();
     machine.start();
   }
