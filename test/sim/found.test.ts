@@ -220,6 +220,10 @@ longTest("nodes that confirm their time from one slow pong end with one time", a
   t.is((await simulate(generatePlan(1_799_066_265_083, { primary: "voters" }))).failure, undefined);
 });
 
+longTest("an emptied voter may refuse a rewind of what it has copied from a voter without a record", async (t) => {
+  t.is((await simulate(generatePlan(1_799_066_265_187, { primary: "voters" }))).failure, undefined);
+});
+
 longTest("after a long suspend, a primary's guess may follow its own clock and that of the first peer to answer", async (t) => {
   t.is((await simulate(generatePlan(1_799_060_402_023, { primary: "voters" }))).failure, undefined);
 });
