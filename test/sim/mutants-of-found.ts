@@ -297,6 +297,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "if (row.id !== own().id) ",
     replace: "",
   },
+  {
+    plan: "adopted-id-not-saved",
+    name: "an adopted cluster id is saved only at the next tick",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: "this.#identity.hasId && (wasAlone",
+    replace: 'formerId !== "" && (wasAlone',
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

@@ -72,10 +72,4 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     find: "if (!this.isCompared(ping)) return false;",
     replace: "if (!this.isCompared(ping) || peer === this.#membership.peers()[0]) return false;",
   },
-  {
-    name: "an adopted cluster id is saved only at the next tick",
-    file: "lib/cluster/replica/member-exchange.ts",
-    find: "this.#identity.hasId && (wasAlone",
-    replace: 'formerId !== "" && (wasAlone',
-  },
 ];
