@@ -224,6 +224,10 @@ longTest("an emptied voter may refuse a rewind of what it has copied from a vote
   t.is((await simulate(generatePlan(1_799_066_265_187, { primary: "voters" }))).failure, undefined);
 });
 
+longTest("a touch does not bring back a value that was deleted at a node that it had not reached", async (t) => {
+  t.is((await simulate(generatePlan(1_799_067_645_961))).failure, undefined);
+});
+
 longTest("after a long suspend, a primary's guess may follow its own clock and that of the first peer to answer", async (t) => {
   t.is((await simulate(generatePlan(1_799_060_402_023, { primary: "voters" }))).failure, undefined);
 });

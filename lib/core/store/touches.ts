@@ -58,6 +58,8 @@ export class TouchState {
   onDeleted(key: EntryKey, deleted: Siblings, nowMs: number, namesUnseen = false): void {
     // The TTL may have been removed here, and extended elsewhere.
     for (const value of deleted) if ((namesUnseen || hasHadTtl(value)) && !isExpired(value, nowMs)) this.#deleted.add(key, value.stamp);
+    // Such a write may be the value itself. All that is known of its timestamp is that it came before the deletion.
+    if (namesUnseen) this.#deleted.add(key, { ms: Math.max(0, nowMs - 1), tick: 0 });
   }
 
   /** `observed`: which of the values the write has removed. */

@@ -306,6 +306,18 @@ test("a node whose clock is behind does not take an expiry for a deletion", asyn
   for (const at of [0, 1, 2]) t.is(nodes.shown(at)?.value, "session");
 });
 
+test("a deletion at a node that the value has not reached holds against a touch", async (t) => {
+  const nodes = await Placement.create(2, "latest");
+  const setTtl = (ttlMs: number) => nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
+  nodes.put(1, "session");
+  setTtl(30_000);
+  const token = nodes.observedDots(1);
+  setTtl(60_000);
+  nodes.stores[0]!.remove(KEY, token, nodes.nowMs + 10);
+  nodes.converge();
+  t.deepEqual([nodes.shown(0), nodes.shown(1)], [undefined, undefined]);
+});
+
 test("a deletion whose token has seen the first TTL holds, although its node has not", async (t) => {
   const nodes = await Placement.create(2, "latest");
   const setTtl = (ttlMs: number) => nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
