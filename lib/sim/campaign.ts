@@ -2,6 +2,7 @@
 import { Coverage } from "./coverage.ts";
 import { generatePlan, type PlanLimits } from "./generate/generate.ts";
 import type { Plan } from "./plan.ts";
+import { Shares, type ShareCounts } from "./shares.ts";
 import { shrink } from "./shrink.ts";
 import { simulate } from "./simulate.ts";
 
@@ -10,6 +11,7 @@ export interface SeedResult {
   readonly failure: Violation | undefined;
   readonly rounds: number;
   readonly covered: Coverage["counts"];
+  readonly judged: ShareCounts;
 }
 
 interface Violation {
@@ -24,6 +26,7 @@ export interface FailedSeed extends Violation {
 export interface Campaign {
   seeds: number;
   readonly coverage: Coverage;
+  readonly shares: Shares;
   /** Histogram: the number of seeds, by the ping rounds that they needed to converge. */
   readonly rounds: Map<number, number>;
   readonly failed: FailedSeed[];
@@ -43,20 +46,21 @@ export interface CampaignOptions {
 }
 
 export async function playSeed(seed: number, limits: PlanLimits): Promise<SeedResult> {
-  const { failure, rounds, coverage } = await simulate(generatePlan(seed, limits));
-  return { failure, rounds, covered: coverage.counts };
+  const { failure, rounds, coverage, shares } = await simulate(generatePlan(seed, limits));
+  return { failure, rounds, covered: coverage.counts, judged: shares.counts };
 }
 
 export async function runSeeds({ from, count, limits = {}, players = [playSeed], isOver, onSeed }: CampaignOptions): Promise<Campaign> {
-  const campaign: Campaign = { seeds: 0, coverage: new Coverage(), rounds: new Map(), failed: [] };
+  const campaign: Campaign = { seeds: 0, coverage: new Coverage(), shares: new Shares(), rounds: new Map(), failed: [] };
   let begun = 0;
   const keepPlaying = async (play: Player): Promise<void> => {
     while (begun < count && isOver?.() !== true) {
       const seed = from + begun++;
-      const { failure, rounds, covered } = await play(seed, limits);
+      const { failure, rounds, covered, judged } = await play(seed, limits);
       const failed = failure && { ...failure, seed };
       campaign.seeds++;
       campaign.coverage.add({ counts: covered });
+      campaign.shares.add(judged);
       if (failed === undefined) campaign.rounds.set(rounds, (campaign.rounds.get(rounds) ?? 0) + 1);
       else campaign.failed.push(failed);
       onSeed?.(campaign, failed);

@@ -25,6 +25,7 @@ import { machineAt } from "./world/address-aliases.ts";
 import type { Plan } from "./plan.ts";
 import { playPrimary } from "./primary/primary.ts";
 import { checkRing, operateRing, whyUnsettled } from "./ring/convergence.ts";
+import type { Shares } from "./shares.ts";
 import { World, type Failure } from "./world/world.ts";
 
 /** The convergence guarantee: all nodes are equal within this many ping rounds after the last fault and the last write. */
@@ -64,6 +65,7 @@ const RESOLVED = Promise.resolve();
 export interface Outcome {
   readonly failure: Failure | undefined;
   readonly coverage: Coverage;
+  readonly shares: Shares;
   /** Rounds of pings until all nodes were equal. */
   readonly rounds: number;
   readonly transcript: readonly string[];
@@ -103,7 +105,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   await idle(world, [...machines.values()], checkPrimary);
   if (!maySweep) await awaitSweep(world, [...machines.values()]);
   // A copy, because a run that fails can leave a node starting, which logs more lines later.
-  return { failure: world.failure, coverage: world.coverage, rounds, transcript: [...(world.transcript ?? [])] };
+  return { failure: world.failure, coverage: world.coverage, shares: world.shares, rounds, transcript: [...(world.transcript ?? [])] };
 }
 
 /** Starts the clients of a plan in which hours pass, and returns their check. */

@@ -20,7 +20,7 @@ export class Job {
       child.once("exit", (code, signal) => {
         this.#child = undefined;
         const detail = child.killed ? `it did not end within ${HANG_MS / 60_000} minutes` : `its process ended with ${signal ?? code}`;
-        resolve({ failure: { check: CRASHED, detail }, rounds: 0, covered: [] });
+        resolve({ failure: { check: CRASHED, detail }, rounds: 0, covered: [], judged: [] });
       });
       child.send({ seed, limits }, () => undefined);
     });

@@ -181,9 +181,10 @@ async function replay(plan: Plan, stdout: Output): Promise<number> {
   return same && outcome.failure === undefined ? EXIT.done : EXIT.checkFailed;
 }
 
-async function showFailures({ seeds, failed }: Campaign, limits: PlanLimits, shrinks: boolean, stdout: Output): Promise<number> {
+async function showFailures({ seeds, failed, shares }: Campaign, limits: PlanLimits, shrinks: boolean, stdout: Output): Promise<number> {
   const first = failed.find(({ check }) => check !== CRASHED);
   if (first !== undefined) await showTranscript(generatePlan(first.seed, limits), first, shrinks, stdout);
+  for (const line of shares.lines()) stdout.write(`${line}\n`);
   stdout.write(`\n${failed.length} of ${seeds} seeds failed:\n`);
   for (const { seed, check, detail } of failed) stdout.write(`${check}: ${detail.split("\n", 1)[0]}\n  ${replayCommand(seed, limits)}\n`);
   return EXIT.checkFailed;
@@ -207,7 +208,7 @@ interface Showing {
 }
 
 function showSuccess(
-  { seeds, coverage, rounds }: Campaign,
+  { seeds, coverage, shares, rounds }: Campaign,
   perSecond: number,
   { mode, mustCover, quiet }: Showing,
   stdout: Output,
@@ -215,7 +216,7 @@ function showSuccess(
   const isRing = mode === "ring";
   const missing = mustCover ? coverage.missing(mode) : [];
   const slowest = Math.max(0, ...rounds.keys());
-  if (!quiet) stdout.write(`${coverage.lines(mode).join("\n")}\n`);
+  if (!quiet) stdout.write(`${[...coverage.lines(mode), ...shares.lines()].join("\n")}\n`);
   if (missing.length > 0) stdout.write(`never happened in ${seeds} seeds: ${missing.join(", ")}\n`);
   const speed = `${perSecond.toFixed(1)} seeds/s`;
   const equal = `all ${isRing ? "copies" : "nodes"} equal within ${slowest} rounds of pings (${isRing ? RING_ROUNDS_MAX : ROUNDS_MAX} are allowed)`;
