@@ -1,13 +1,11 @@
 /** Convergence checks. After the faults stop, all nodes must hold the same bytes, and those must agree with the ledger. */
 import { ConcordError } from "../../core/errors.ts";
-import { EXPIRY, expiryAfter, keyFromBytes, keyOfRow, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
+import { keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { prefixOf } from "../../core/partitions/partition-rows.ts";
 import { sameSummary } from "../../core/wire/message.ts";
 import { sharedRows } from "../world/disk.ts";
-import { SESSIONS_MAX } from "../generate/sessions.ts";
 import type { Machine } from "../world/machine.ts";
-import { losesFolder, type PlannedFault } from "../plan.ts";
 import { isOfCollection } from "./collections.ts";
 import { read } from "./reading.ts";
 import { checkTouches } from "./touches.ts";
@@ -49,25 +47,6 @@ function checkBytes(world: World, machines: readonly Machine[], prefix: string):
       world.fail("not-byte-equal", `${first.name} and ${other.name} report the same summary but differ in ${JSON.stringify(differing)}`);
     }
   }
-}
-
-/** Checks that expired values were removed promptly. Skipped if a short push queue or an uncertain clock may delay the sweep. */
-export function checkSwept(world: World, machine: Machine): void {
-  const { settings, faults } = world.plan;
-  if (settings.pushKeysMax <= SESSIONS_MAX || faults.some(mayLoseTime)) return;
-  // A single node has no peer to confirm its time, and waits before it removes anything.
-  if (world.plan.nodes.length === 1 && machine.running!.clock.time.isGuessed) return;
-  const end = expiryAfter(machine.clock.now().wallMs - SWEPT_WITHIN_MS);
-  const [due] = machine.stores.flatMap(({ reader }) => reader.range(EXPIRY, end, 1).rows);
-  if (due !== undefined)
-    world.fail("expired-kept", `${machine.name} still holds ${keyFromBytes(keyOfRow(due.value))}, which expired long ago`);
-}
-
-const SWEPT_WITHIN_MS = 5_000;
-
-/** A node that loses its data directory also loses its saved cluster time. */
-function mayLoseTime(fault: PlannedFault): boolean {
-  return losesFolder(fault) || fault.kind === "clock" || fault.kind === "restart-clock";
 }
 
 /** Checks only one holder of each key, because all are equal. */

@@ -5,10 +5,14 @@
  * reads and the TTLs that it assigns are not checked. It must still not remove values early.
  */
 import type { Sibling } from "../../core/data/entry.ts";
+import { EXPIRY, expiryAfter, keyFromBytes, keyOfRow } from "../../core/data/layout.ts";
+import type { Store } from "../../core/store/store.ts";
 import type { Coverage } from "../coverage.ts";
 import type { Events } from "../events.ts";
 import type { Ledger } from "./ledger.ts";
-import type { Plan } from "../plan.ts";
+import { SESSIONS_MAX } from "../generate/sessions.ts";
+import { losesFolder, type Plan, type PlannedFault } from "../plan.ts";
+import type { MachineClock, NodeClock } from "../world/clock.ts";
 
 /** The part of the world that these checks need. */
 interface WorldView {
@@ -103,4 +107,31 @@ export class Lifetimes {
     if (wrongMs > this.#errorMs + ERROR_SHARE * lifetime.ttlMs)
       this.#world.fail(check, `at ${node}: ${this.#world.ledger.label(sibling.dot)}, by ${Math.round(wrongMs)} ms`);
   }
+}
+
+/** The part of a simulated machine that `checkSwept` needs. */
+interface Sweeper {
+  readonly name: string;
+  readonly clock: MachineClock;
+  readonly stores: readonly Store[];
+  readonly running: { readonly clock: NodeClock } | undefined;
+}
+
+/** Checks that expired values were removed promptly. Skipped if a short push queue or an uncertain clock may delay the sweep. */
+export function checkSwept(world: WorldView, machine: Sweeper): void {
+  const { settings, faults } = world.plan;
+  if (settings.pushKeysMax <= SESSIONS_MAX || faults.some(mayLoseTime)) return;
+  // A single node has no peer to confirm its time, and waits before it removes anything.
+  if (world.plan.nodes.length === 1 && machine.running!.clock.time.isGuessed) return;
+  const end = expiryAfter(machine.clock.now().wallMs - SWEPT_WITHIN_MS);
+  const [due] = machine.stores.flatMap(({ reader }) => reader.range(EXPIRY, end, 1).rows);
+  if (due !== undefined)
+    world.fail("expired-kept", `${machine.name} still holds ${keyFromBytes(keyOfRow(due.value))}, which expired long ago`);
+}
+
+const SWEPT_WITHIN_MS = 5_000;
+
+/** A node that loses its data directory also loses its saved cluster time. */
+function mayLoseTime(fault: PlannedFault): boolean {
+  return losesFolder(fault) || fault.kind === "clock" || fault.kind === "restart-clock";
 }
