@@ -304,7 +304,8 @@ export class Election {
     const isBeaten = this.#beatenBy(view, -1) !== undefined || followerOfUnreached(reached, this.#deps.self.instance) !== undefined;
     if (isBeaten || this.#priority(nowMs) === PRIORITY.never || !campaign.isPossible(view)) return this.#becomeFollower();
     if (this.#isOutbid(view)) return this.#becomeCandidate(this.#cause, view);
-    const votes = reached.filter(({ state }) => sameClaim(state.claim, this.claim));
+    // An outdated vote must not complete the votes of all voters: the next disk under that name may hold the only copy of a write.
+    const votes = reached.filter((peer) => sameClaim(peer.state.claim, this.claim) && this.quorum?.isOutdated(peer) !== true);
     const progress = campaign.review(votes, view);
     switch (progress.is) {
       case "won":
