@@ -220,7 +220,7 @@ longTest("nodes that confirm their time from one slow pong end with one time", a
   t.is((await simulate(generatePlan(1_799_066_265_083, { primary: "voters" }))).failure, undefined);
 });
 
-longTest("an emptied voter may refuse a rewind of what it has copied from a voter without a record", async (t) => {
+longTest("an emptied voter copies nothing from a voter that has lost its record", async (t) => {
   t.is((await simulate(generatePlan(1_799_066_265_187, { primary: "voters" }))).failure, undefined);
 });
 

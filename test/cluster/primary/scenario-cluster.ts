@@ -3,7 +3,7 @@ import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { createKv, type NodeKv } from "../../../lib/cluster/kv/kv.ts";
 import { Node } from "../../../lib/cluster/node/node.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
-import { META, RESTORED } from "../../../lib/core/data/layout.ts";
+import { META } from "../../../lib/core/data/layout.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
 import { FAILOVER_MS } from "../../../lib/core/interface/primary.ts";
 import { blankRecord, type VoterRecord } from "../../../lib/core/interface/voters.ts";
@@ -94,7 +94,7 @@ export class ScenarioCluster {
     // No time passes while the store is opened.
     const write = (batch: StorageBatch) => (machine.process === undefined ? below.write(batch) : synced().then(() => apply(batch)));
     const storage = { ...below, hasSpace: (bytes: number, pendingBytes = 0) => hasSpace(machine, bytes, pendingBytes), write };
-    const outside = below.get(RESTORED) === undefined ? undefined : "keep-id";
+    const outside = machine.record === undefined ? undefined : "keep-id";
     const history = machine.record?.list.hasOneHistory === true ? "keep" : outside;
     const { store } = await openTestStore(address, { storage, random, history });
     const clock = { now: () => ({ wallMs: START_MS + machine.clockAheadMs + this.events.nowMs, monotonicMs: this.events.nowMs }) };

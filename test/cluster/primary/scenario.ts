@@ -7,6 +7,7 @@ import { entryAt, HISTORY, POINT } from "../../../lib/core/data/layout.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
+import { blankRecord } from "../../../lib/core/interface/voters.ts";
 import { runConfirmed } from "../../../lib/core/routing/confirmed.ts";
 import { doubtRowsFor } from "../../../lib/core/history/history.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
@@ -87,6 +88,9 @@ class Player {
         return names.forEach((name) => this.#apart.add(name));
       case "suspend":
         first().record = { ...first().record!, admittedAs: undefined };
+        return;
+      case "lose-record":
+        first().record = blankRecord(first().voters!);
         return;
       case "tear":
         return tear(first(), flags.has("synced"));

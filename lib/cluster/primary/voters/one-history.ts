@@ -75,6 +75,15 @@ export class OneHistory implements RepairSources, PushRights {
     return this.#upstream === undefined || !isUnder(this.#history.point, this.#election.claim);
   }
 
+  /**
+   * A voter that was restored, or has lost its record, has the id of a history, but its pages do not carry that id. An emptied voter that
+   * copied them could never discard an unconfirmed write among them. A claim without a list in effect belongs to a conversion, whose
+   * candidate and primary need the data of all members.
+   */
+  get withholdsData(): boolean {
+    return !this.#voters.isInEffect && this.#deps.copy.store.lineage.id !== undefined && this.#election.current === undefined;
+  }
+
   get mayPush(): boolean {
     return this.#election.serving !== undefined;
   }
