@@ -18,6 +18,8 @@ import { Prng } from "../../lib/sim/prng.ts";
 import { StoreObserver } from "../../lib/sim/checks/store-observer.ts";
 import { World } from "../../lib/sim/world/world.ts";
 import { related } from "../support/explained.ts";
+import { intercept } from "../../lib/sim/intercept.ts";
+import { listFiles, readText } from "../tidy/tree.ts";
 
 interface Fixture {
   readonly world: World;
@@ -267,4 +269,23 @@ test("the simulated disk supports atomic batches, crashes, failures and copies",
   t.deepEqual(second.range("e", "f", 1), { rows: [{ key: "ea", value }], more: true });
   disk.restoreCopy();
   t.deepEqual([...disk.rows().keys()], ["ea"]);
+});
+
+test("a wrapped method gets all its arguments, however few the wrapper names", (t) => {
+  const target = {
+    separator: "-",
+    join(first: string, second = "default") {
+      return first + this.separator + second;
+    },
+  };
+  intercept(target, "join", (join, first) => `${first}: ${join()}`);
+  t.is(target.join("a", "b"), "a: a-b");
+});
+
+test("the simulator replaces the product's methods only through that wrapper", (t) => {
+  const replacing = /\.bind\(|^\s*(?!world\.|this\.#?\w+ )[\w.#!]+\.\w+ = (async )?\(.*\) =>/m;
+  t.deepEqual(
+    listFiles("lib/sim").filter((path) => replacing.test(readText(path))),
+    [],
+  );
 });

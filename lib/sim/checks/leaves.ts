@@ -15,6 +15,7 @@ import type { Coverage } from "../coverage.ts";
 import type { Events } from "../events.ts";
 import type { Disk } from "../world/disk.ts";
 import { fateOf, type Ledger } from "./ledger.ts";
+import { intercept } from "../intercept.ts";
 
 /** The part of the world that these checks need. */
 export interface WorldView {
@@ -52,16 +53,15 @@ export class Leaves {
   watch(node: string, replica: Replica): void {
     this.#left.delete(node);
     this.#byNode.delete(node);
-    const step = replica.step.bind(replica);
-    replica.step = (input, now) => {
-      const outputs = step(input, now);
+    intercept(replica, "step", (step) => {
+      const outputs = step();
       const mark = replica.copy.freeze.mark;
       if (mark === undefined) this.#byNode.delete(node);
       else this.#checkFrozen(node, mark, replica.store.context);
       if (mark !== undefined && outputs.some((output) => "message" in output && receiptsIn(output.message).length > 0))
         this.#world.fail("receipt-while-leaving", `${node} issues a receipt although it is leaving`);
       return outputs;
-    };
+    });
   }
 
   onSend(holder: string, message: Message): void {

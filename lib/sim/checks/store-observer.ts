@@ -24,6 +24,7 @@ import { checkCollectionStep, isOfCollection } from "./collections.ts";
 import type { WriteRecord } from "./ledger.ts";
 import { isMerging } from "./merging.ts";
 import type { World } from "../world/world.ts";
+import { intercept } from "../intercept.ts";
 
 /** A client's operation, queued in the order in which the node applies it. */
 export interface Submitted {
@@ -105,15 +106,13 @@ export class StoreObserver {
   /** Checks the replica's decisions on conditional writes against the state of the store just before them. */
   watch(replica: Replica): void {
     this.#replica = replica;
-    const step = replica.step.bind(replica);
-    replica.step = (input, now) => {
-      if (input.type !== "write") return step(input, now);
+    intercept(replica, "step", (step, input) => {
+      if (input.type !== "write") return step();
       const [first] = input.operations;
-      if (first !== undefined && isOfCollection(first.key))
-        return checkCollectionStep(this.#world, this.#store, first, () => step(input, now));
+      if (first !== undefined && isOfCollection(first.key)) return checkCollectionStep(this.#world, this.#store, first, step);
       const submitted = this.#submitted.slice(0, input.operations.length);
-      return checkWrite(this.#world, this.#node, new Map([[this, submitted]]), input.ticket, () => step(input, now));
-    };
+      return checkWrite(this.#world, this.#node, new Map([[this, submitted]]), input.ticket, step);
+    });
   }
 
   /** Called before each message, tick and sweep, so that a peer only counts as a time source if it was met before the decision. */
@@ -210,42 +209,37 @@ export class StoreObserver {
   }
 
   #intercept(store: Store): void {
-    const put = store.put.bind(store);
-    const remove = store.remove.bind(store);
-    const sweep = store.sweep.bind(store);
-    const merge = store.merge.bind(store);
-    store.put = (key, input, nowMs) => {
-      const change = put(key, input, nowMs);
+    intercept(store, "put", (put, _key, input) => {
+      const change = put();
       this.#onPut(change, input);
       return change;
-    };
-    store.remove = (key, observed, nowMs) => {
+    });
+    intercept(store, "remove", (remove, key, observed) => {
       const submitted = this.#sweeping || this.#merging || isOfCollection(key) ? { key, observed, records: [] } : this.#dequeue(key);
       const lost = observed === undefined ? store.quarantine.lostDots(key) : [];
-      const change = remove(key, observed, nowMs);
+      const change = remove();
       if (change !== undefined) this.#issue(change, submitted, submitted.observed, lost);
       return change;
-    };
-    store.merge = (...args) => {
-      const { gone } = args[0];
+    });
+    intercept(store, "merge", (merge, { gone }) => {
       for (const record of gone.flatMap((dot) => this.#world.ledger.find(dot) ?? []))
         if (record.observed.every((seen) => gone.some((dot) => sameDot(dot, seen)))) record.wasPushed = true;
       this.#merging = true;
       try {
-        return merge(...args);
+        return merge();
       } finally {
         this.#merging = false;
       }
-    };
-    store.sweep = (expiredBeforeMs, limit, nowMs) => {
+    });
+    intercept(store, "sweep", (sweep) => {
       this.recordMetPeers();
       this.#sweeping = true;
       try {
-        return sweep(expiredBeforeMs, limit, nowMs);
+        return sweep();
       } finally {
         this.#sweeping = false;
       }
-    };
+    });
   }
 
   #dequeue(key: EntryKey): Submitted {

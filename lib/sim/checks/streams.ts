@@ -14,6 +14,7 @@ import type { Coverage } from "../coverage.ts";
 import type { Plan } from "../plan.ts";
 import type { Disk } from "../world/disk.ts";
 import type { Ledger, WriteRecord } from "./ledger.ts";
+import { intercept } from "../intercept.ts";
 
 /** The part of the world that these checks need. */
 interface World {
@@ -50,28 +51,26 @@ export class StreamChecks {
     const { ledger, plan } = this.#world;
     this.#machines.set(replica.self.instance, node);
     const logs = new Map<Copy, Logged[]>();
-    const step = replica.step.bind(replica);
-    const endBatch = replica.endBatch.bind(replica);
     this.#log(
       logs,
       replica,
       ledger.records.filter((record) => record.node === node && record.state === "durable"),
     );
-    replica.step = (input, now) => {
+    intercept(replica, "step", (step, input, now) => {
       const issued = ledger.records.length;
-      const outputs = step(input, now);
+      const outputs = step();
       if (input.type === "write") this.#log(logs, replica, ledger.records.slice(issued));
       // As WAIT does. It makes peers with a gap repair and return a receipt.
       if (input.type === "write" && (plan.seed + input.ticket) % 4 === 0) for (const { pusher } of logs.keys()) pusher.hurry(1, now);
       if (input.type === "message") this.#checkReceived(node, replica, input, outputs);
       if (input.type === "message") for (const [copy, log] of logs) this.#checkConfirmed(node, copy, log);
       return outputs;
-    };
-    replica.endBatch = (now) => {
-      const outputs = endBatch(now);
+    });
+    intercept(replica, "endBatch", (endBatch) => {
+      const outputs = endBatch();
       for (const output of outputs) if (output.type === "send") this.#noteSent(logs, replica, output.to, output.message);
       return outputs;
-    };
+    });
   }
 
   #log(logs: Map<Copy, Logged[]>, replica: Replica, records: readonly WriteRecord[]): void {

@@ -5,16 +5,16 @@ import { dotsOf } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { World } from "../world/world.ts";
+import { intercept } from "../intercept.ts";
 
 export function refuseSiblings({ coverage }: World, store: Store): void {
-  const merge = store.merge.bind(store);
-  store.merge = (entry, theirs, ...rest) => {
-    if (store.history?.isMerging !== false) return merge(entry, theirs, ...rest);
+  intercept(store, "merge", (merge, entry, theirs) => {
+    if (store.history?.isMerging !== false) return merge();
     const arriving = dotsOf(siblingsIn(entry.record));
     const isNew = arriving.some((dot) => !store.context.has(dot));
     const stays = dotsOf(store.read(entry.key)).some((dot) => !theirs.has(dot) && !includesDot([...arriving, ...entry.gone], dot));
-    if (!isNew || !stays) return merge(entry, theirs, ...rest);
+    if (!isNew || !stays) return merge();
     coverage.count("entry-refused");
     throw new ConcordError("overloaded", "the key has no room for another value");
-  };
+  });
 }

@@ -8,22 +8,22 @@ import { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
+import { intercept } from "../intercept.ts";
 
 /** A confirmation from before the loss of a disk may be on its way for this long. */
 const IN_FLIGHT_MS = 30_000;
 
 /** A peer that has accepted a later claim confirms nothing, although the end of the lease would usually hide that. */
 export function watchConfirmations(world: World, replica: Replica): void {
-  const step = replica.step.bind(replica);
-  replica.step = (input, now) => {
+  intercept(replica, "step", (step, input) => {
     const leader = replica.primary?.election.serving;
-    if (leader === undefined || input.type !== "message" || input.message.kind !== "push-ack") return step(input, now);
+    if (leader === undefined || input.type !== "message" || input.message.kind !== "push-ack") return step();
     const { commitPosition } = leader;
-    const outputs = step(input, now);
+    const outputs = step();
     if ((input.message.extras?.claim?.term ?? 0) > leader.claim.term && leader.commitPosition > commitPosition)
       world.fail("confirmed-too-late", `${replica.self.name} counts a confirmation from ${input.from}, which has accepted a later claim`);
     return outputs;
-  };
+  });
 }
 
 export class SecondCopies {

@@ -17,6 +17,7 @@ import type { Machine } from "../world/machine.ts";
 import type { Network } from "../world/network.ts";
 import type { World } from "../world/world.ts";
 import { refuseSiblings } from "./full-keys.ts";
+import { intercept } from "../intercept.ts";
 
 /** Long enough for a primary that cannot get confirmations to resign, and for several failed candidates. */
 const SERVICE_MS = 20_000;
@@ -50,12 +51,11 @@ export class VoterChecks {
 
   watch(replica: Replica): void {
     if (this.#world.plan.primary!.limits?.hasFullKeys === true) refuseSiblings(this.#world, replica.store);
-    const step = replica.step.bind(replica);
-    replica.step = (input, now) => {
-      const outputs = step(input, now);
+    intercept(replica, "step", (step, _input, now) => {
+      const outputs = step();
       if (this.#isPromised && replica.primary!.isSure(now.monotonicMs)) this.#checkPrimary(replica);
       return outputs;
-    };
+    });
   }
 
   onReply(dots: readonly Dot[]): void {

@@ -16,6 +16,7 @@ import type { Prng } from "../prng.ts";
 import type { Faults } from "../world/faults.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
+import { intercept } from "../intercept.ts";
 
 /** The last kill leaves this much time for the clients to see its effect. */
 const QUIET_END_MS = 5_000;
@@ -38,15 +39,13 @@ export class WholeStates {
   }
 
   watch(replica: Replica): void {
-    const step = replica.step.bind(replica);
-    const endBatch = replica.endBatch.bind(replica);
     const { election } = replica.primary!;
-    replica.step = (input, now) => {
+    intercept(replica, "step", (step, input, now) => {
       const before = election.serving;
       const held = before !== undefined && input.type === "message" ? stateOf(replica) : undefined;
       const isUndoing = election.role(now.monotonicMs) === "candidate" && replica.store.history?.isTorn === true;
       const needsRoom = replica.primary!.oneHistory?.room.needsRoom === true;
-      const outputs = step(input, now);
+      const outputs = step();
       this.#checkVoter(replica);
       if (needsRoom && replica.store.history!.point === undefined) this.#world.coverage.count("released");
       if (isUndoing && !replica.store.history!.isTorn) this.#checkUndone(replica);
@@ -56,12 +55,12 @@ export class WholeStates {
         this.#world.fail("late-merge", `a message changes the data of the primary ${replica.self.name}`);
       this.#states.add(stateOf(replica));
       return outputs;
-    };
-    replica.endBatch = (now) => {
+    });
+    intercept(replica, "endBatch", (endBatch) => {
       this.#checkBackup(replica);
       this.#killIfTorn(replica);
-      return endBatch(now);
-    };
+      return endBatch();
+    });
   }
 
   onAdmitted(): void {

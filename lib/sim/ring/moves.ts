@@ -21,6 +21,7 @@ import type { Message } from "../../core/wire/message.ts";
 import type { WorldView } from "../checks/leaves.ts";
 import type { Plan } from "../plan.ts";
 import { machineAt } from "../world/address-aliases.ts";
+import { intercept } from "../intercept.ts";
 
 interface Frozen {
   readonly node: string;
@@ -71,41 +72,37 @@ export class MoveChecks {
     // A crash may keep a table with the new id, but not the id. No node has it then.
     const renewed = this.#renewed.get(node);
     if (renewed !== undefined && renewed !== replica.self.id) this.mayGo.add(renewed);
-    const create = stores.create.bind(stores);
-    const setState = stores.setState.bind(stores);
-    const drop = stores.drop.bind(stores);
-    const step = replica.step.bind(replica);
-    stores.create = (partition, state) => {
-      const store = create(partition, state);
+    intercept(stores, "create", (create, partition, state) => {
+      const store = create();
       if (this.#world.disks.get(node)!.rowsOf(partition).length > 0)
         this.#fail("reopened-half-dropped", node, partition, "its old rows remain");
       if (state === "filling") this.#beginFilling(node, partition);
       else this.#onFounded(node, partition, store.context, this.#world.lastLossMs < startedMs + 1 ? established : undefined);
       return store;
-    };
-    stores.setState = (partition, state) => {
+    });
+    intercept(stores, "setState", (setState, partition, state) => {
       const before = stores.stateOf(partition);
-      setState(partition, state);
+      setState();
       if (before === "filling" && state !== "filling") this.#checkFilled(node, partition, stores.get(partition)!.context);
       if (before !== "filling" && state === "filling") this.#beginFilling(node, partition);
       if (before !== state) this.#world.coverage.count(before === "closed" && state === "ready" ? "reassigned" : COUNTED[state]);
-    };
-    stores.drop = (partition) => {
+    });
+    intercept(stores, "drop", (drop, partition) => {
       this.#checkDrop(node, ring, partition, frozen.get(partition));
-      drop(partition);
-    };
-    replica.step = (input, now) => {
+      drop();
+    });
+    intercept(replica, "step", (step, input) => {
       if (input.type === "set-copies") this.askedCopies.add(input.copies);
       if (input.type === "declare-lost") for (const lost of input.partitions) this.declaredLostMs.set(lost, this.#world.events.nowMs);
       const formerId = replica.self.id;
-      const outputs = step(input, now);
+      const outputs = step();
       // A late ping of a node's earlier process looks like one of a twin, so it may renew its id without a copied folder.
       if (replica.self.id !== formerId) this.#onRenewed(node, formerId, replica.self.id);
       for (const copy of ring.copies) this.#checkFrozen(node, copy, frozen);
       const absent = ring.table?.removed.find((id) => !this.mayGo.has(id));
       if (absent !== undefined) this.#world.fail("unassigned-for-absence", `${node} has removed a node that has not left`);
       return outputs;
-    };
+    });
   }
 
   #onRenewed(node: string, formerId: string, id: string): void {

@@ -1,6 +1,5 @@
 /**
- * Opens the copies of a simulated ring node, and gives each of them the checks of a single store (checks/store-observer.ts). The product
- * has no hooks for that, so `PartitionStores.create` and `Replica.step` are replaced on this node's objects.
+ * Opens the copies of a simulated ring node, and gives each of them the checks of a single store (checks/store-observer.ts).
  */
 import type { Input } from "../../cluster/replica/input.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
@@ -19,6 +18,7 @@ import type { NodeClock } from "../world/clock.ts";
 import type { BatchFate } from "../world/disk.ts";
 import type { NodeData } from "../world/node-data.ts";
 import type { World } from "../world/world.ts";
+import { intercept } from "../intercept.ts";
 
 export async function openRingData(world: World, ring: PlannedRing, storage: Storage, options: StoreOptions): Promise<NodeData> {
   const { stores, rebuilt, healed } = await openPartitions(storage, options, ring.partitions, ring.copies);
@@ -57,12 +57,9 @@ class RingObserver implements Observer {
     this.#intercept();
   }
 
-  /** Replaces two methods of the product's objects with wrappers, which call the originals and change no result. */
   #intercept(): void {
-    const create = this.#stores.create.bind(this.#stores);
-    this.#stores.create = (partition, state) => this.#observe(create(partition, state));
-    const step = this.#replica.step.bind(this.#replica);
-    this.#replica.step = (input, now) => (input.type === "write" ? this.#checkStep(input, () => step(input, now)) : step(input, now));
+    intercept(this.#stores, "create", (create) => this.#observe(create()));
+    intercept(this.#replica, "step", (step, input) => (input.type === "write" ? this.#checkStep(input, step) : step()));
   }
 
   recordMetPeers(): void {

@@ -10,6 +10,7 @@ import type { Ring } from "../../cluster/ring/ring.ts";
 import type { NodeId, Table } from "../../cluster/ring/table.ts";
 import type { WorldView } from "../checks/leaves.ts";
 import type { Plan } from "../plan.ts";
+import { intercept } from "../intercept.ts";
 
 export class ZoneChecks {
   readonly #world: WorldView & { readonly plan: Plan };
@@ -39,16 +40,15 @@ export class ZoneChecks {
     // A copy of another node's folder brings that node's id into a different zone.
     const hasTwins = faults.some((fault) => fault.kind === "restart" && fault.disk === "twin");
     const areFixed = !hasTwins && nodes.every(({ zone }) => (zone?.fromMs ?? 0) === 0);
-    const step = replica.step.bind(replica);
     let checked: Table | undefined;
-    replica.step = (input, now) => {
-      const outputs = step(input, now);
+    intercept(replica, "step", (step) => {
+      const outputs = step();
       this.#byId.set(replica.self.id, this.zoneOf(node));
       const why = areFixed && ring.table !== undefined && ring.table !== checked ? this.#whyNotSpread(ring.table) : undefined;
       if (why !== undefined) this.#world.fail("zones-ignored", `in table ${ring.table!.version} of ${node}, ${why}`);
       checked = ring.table;
       return outputs;
-    };
+    });
   }
 
   /** `survivors`: the rings of the nodes in other zones. Call it only if the ring has settled. */
