@@ -1,6 +1,7 @@
 /** Runs many seeds, and collects their failures, coverage and convergence times. */
 import { Coverage } from "./coverage.ts";
 import { generatePlan, type PlanLimits } from "./generate/generate.ts";
+import { firstSeedOf, type PlanKind } from "./plan-kinds.ts";
 import type { Plan } from "./plan.ts";
 import { Shares, type ShareCounts } from "./shares.ts";
 import { shrink } from "./shrink.ts";
@@ -38,6 +39,8 @@ export interface CampaignOptions {
   readonly from: number;
   readonly count: number;
   readonly limits?: PlanLimits;
+  /** Skips the seeds of all other plans. They do not count. */
+  readonly kind?: PlanKind | undefined;
   /** Each plays one seed at a time. */
   readonly players?: readonly Player[];
   /** Asked before each seed. */
@@ -50,12 +53,16 @@ export async function playSeed(seed: number, limits: PlanLimits): Promise<SeedRe
   return { failure, rounds, covered: coverage.counts, judged: shares.counts };
 }
 
-export async function runSeeds({ from, count, limits = {}, players = [playSeed], isOver, onSeed }: CampaignOptions): Promise<Campaign> {
+export async function runSeeds(options: CampaignOptions): Promise<Campaign> {
+  const { from, count, limits = {}, kind, players = [playSeed], isOver, onSeed } = options;
   const campaign: Campaign = { seeds: 0, coverage: new Coverage(), shares: new Shares(), rounds: new Map(), failed: [] };
   let begun = 0;
+  let next = from;
   const keepPlaying = async (play: Player): Promise<void> => {
     while (begun < count && isOver?.() !== true) {
-      const seed = from + begun++;
+      const seed = kind === undefined ? next : firstSeedOf(kind, next, limits);
+      next = seed + 1;
+      begun++;
       const { failure, rounds, covered, judged } = await play(seed, limits);
       const failed = failure && { ...failure, seed };
       campaign.seeds++;

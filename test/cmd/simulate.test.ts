@@ -40,3 +40,18 @@ test("--minutes ends a run without a number of seeds, and shows its progress", (
 test("no jobs is a usage error", (t) => {
   t.like(simulate(["--jobs=0"]), { status: 2, stdout: "" });
 });
+
+test("--plan plays only the seeds of one kind, which replay without it", (t) => {
+  const crash = "if (process.send) process.exit(7);";
+  const seedsOf = (...args: string[]) => simulate([...args, "--seeds=3", "--jobs=2"], crash).stdout.match(/(?<=concord simulate ).*/g);
+  t.deepEqual(seedsOf("--plan=reboots"), ["--seed=3009", "--seed=3029", "--seed=3049"]);
+  t.deepEqual(seedsOf("--plan=long-absence", "--ring", "--from=5003"), ["--ring --seed=5014", "--ring --seed=5022", "--ring --seed=5034"]);
+});
+
+test("--plan refuses an unknown kind, and one that the other flags rule out", (t) => {
+  for (const args of [["--plan=floods"], ["--plan=shops", "--voters"], ["--plan=power-cuts", "--faults=crash"]]) {
+    const { status, stderr } = simulate(args);
+    t.is(status, 2);
+    t.regex(stderr, /no seed has the plan "[\w-]+" with these flags; try .*used-store/);
+  }
+});

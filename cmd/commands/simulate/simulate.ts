@@ -10,6 +10,7 @@ import { runSeeds, shrinkFailure, type Campaign, type CampaignOptions, type Fail
 import type { Mode } from "../../../lib/sim/coverage.ts";
 import { generatePlan, type PlanLimits } from "../../../lib/sim/generate/generate.ts";
 import { VOTER_FAULT_NAMES } from "../../../lib/sim/generate/voters.ts";
+import { kindsWithin, PLAN_KINDS, type PlanKind } from "../../../lib/sim/plan-kinds.ts";
 import { RING_ROUNDS_MAX, ROUNDS_MAX, simulate } from "../../../lib/sim/simulate.ts";
 import { createCommand } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
@@ -37,6 +38,7 @@ export const simulateCommand = createCommand({
       "same run. A run goes on after a failure, and ends with the command that replays each failing seed, also after Ctrl-C.",
     `Faults: ${FAULT_NAMES.join(", ")}.`,
     `Faults with --ring: ${RING_FAULT_NAMES.join(", ")}.`,
+    `Kinds of plan: ${PLAN_KINDS.join(", ")}.`,
   ],
   args: {
     seeds: { type: "string", description: `The number of seeds to run. Default: ${SEEDS}.`, valueHint: String(SEEDS) },
@@ -51,6 +53,7 @@ export const simulateCommand = createCommand({
     nodes: { type: "string", description: "Nodes per cluster, 1 to 9, or to 20 with --ring. Default: chosen by the seed.", valueHint: "3" },
     ops: { type: "string", description: "Client operations per run. Default: chosen by the seed.", valueHint: "100" },
     faults: { type: "string", description: "Comma-separated faults to inject, or none.", valueHint: "loss,crash" },
+    plan: { type: "string", description: "Runs only the seeds, from 3000 on, that have this kind of plan.", valueHint: "power-cuts" },
     shrink: { type: "boolean", description: "Shrinks a failing run before printing it. Disable with --no-shrink.", default: true },
     quiet: { type: "boolean", description: "Prints only one line on success." },
     rule: {
@@ -62,6 +65,8 @@ export const simulateCommand = createCommand({
   conflicts: [
     ["seed", "seeds"],
     ["seed", "minutes"],
+    ["seed", "plan"],
+    ["rule", "plan"],
     ["rule", "minutes"],
     ["rule", "jobs"],
     ["rule", "nodes"],
@@ -80,6 +85,7 @@ export const simulateCommand = createCommand({
   examples: [
     ["concord simulate --seeds=2000", "simulate 2,000 clusters"],
     ["concord simulate --voters --minutes=30 --from=5000", "try new seeds for half an hour"],
+    ["concord simulate --plan=power-cuts --seeds=100", "simulate 100 clusters whose machines all reboot"],
     ["concord simulate --seed=42", "print the transcript of one run"],
     ["concord simulate --seeds=100 --nodes=5 --faults=split,restart-empty", "inject only some faults"],
     ["concord simulate --ring --seeds=500", "simulate 500 rings of 3 to 20 nodes"],
@@ -111,10 +117,11 @@ export const simulateCommand = createCommand({
     const goal = minutes === Infinity ? `${count} seeds` : `${minutes} min`;
     const onSeed = values.quiet === true ? () => undefined : showProgress(goal, stderr);
     const from = integer("from", values.from, 0, SEED_MAX);
-    const { campaign, perSecond, isInterrupted } = await runJobs({ from, count, limits, onSeed }, jobs, minutes);
+    const kind = values.plan === undefined ? undefined : planKindOf(values.plan, limits);
+    const { campaign, perSecond, isInterrupted } = await runJobs({ from, count, limits, kind, onSeed }, jobs, minutes);
     if (campaign.failed.length > 0) return showFailures(campaign, limits, values.shrink && !isInterrupted, stdout);
     if (isInterrupted) throw new Failure(EXIT.interrupted, `stopped; ${campaign.seeds} seeds have passed`);
-    const free = limits.nodes === undefined && limits.operations === undefined && limits.faults === undefined;
+    const free = limits.nodes === undefined && limits.operations === undefined && limits.faults === undefined && kind === undefined;
     const mode = modeOf(limits);
     return showSuccess(
       campaign,
@@ -242,6 +249,13 @@ function integer(name: string, text: string, min: number, max: number): number {
   const value = Number(text);
   if (/^\d+$/.test(text) && value >= min && value <= max) return value;
   throw usageFailure(`--${name} must be a whole number from ${min} to ${max}, not ${JSON.stringify(text)}`);
+}
+
+function planKindOf(text: string, limits: PlanLimits): PlanKind {
+  const kinds = kindsWithin(limits);
+  const kind = kinds.find((one) => one === text);
+  if (kind === undefined) throw usageFailure(`no seed has the plan ${JSON.stringify(text)} with these flags; try ${kinds.join(", ")}`);
+  return kind;
 }
 
 function faultsOf(text: string, names: readonly FaultName[]): FaultName[] {
