@@ -11,7 +11,7 @@ import { primary } from "../../cmd/commands/primary.ts";
 import { status } from "../../cmd/commands/status.ts";
 import { TIME_FILE } from "../../lib/server/node-time.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { NEWEST, releasedProgram, TENTH } from "../released/releases.ts";
+import { ELEVENTH, NEWEST, releasedProgram, TENTH } from "../released/releases.ts";
 import { compared } from "../support/explained.ts";
 import { send } from "../support/http.ts";
 import { MAIN } from "../support/launch.ts";
@@ -252,7 +252,8 @@ for (const [aheadMs, side] of [
 
 for (const [version, commit] of [
   ["0.10.0", TENTH],
-  ["0.11.0", NEWEST],
+  ["0.11.0", ELEVENTH],
+  ["0.12.0", NEWEST],
 ] as const)
   test.serial(`nodes of ${version} work beside these through an upgrade, a power cut and the way back`, async (t) => {
     const { optionsOf, setClock, cutPower, untilConfirmed, errorsOf, passUntil } = await createMachines(t);
@@ -272,7 +273,7 @@ for (const [version, commit] of [
     await upgraded.start();
     await expectRightTime([stays, upgraded]);
     await cutPower([stays, upgraded], 8 * HOUR_MS, [0, -2 * HOUR_MS]);
-    if (commit === NEWEST) t.is((await untilDoctorSays(upgraded, /The cluster time of node1 is [^.]* ahead of that of node2/)).code, 1);
+    if (commit === ELEVENTH) t.is((await untilDoctorSays(upgraded, /The cluster time of node1 is [^.]* ahead of that of node2/)).code, 1);
     await setClock(upgraded, 0);
     await expectRightTime([stays, upgraded]);
     await upgraded.end("SIGTERM");

@@ -39,7 +39,7 @@
  *
  * Of 0.10.0 the program, its flags and responses are kept. Its folders have the formats of 0.9.0.
  *
- * Of 0.11.0 the same files are kept, and its formats are also those of 0.9.0.
+ * Of 0.11.0 and 0.12.0 the same files are kept, and their formats are also those of 0.9.0.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -73,7 +73,10 @@ export const NINTH = "b69144e";
 export const TENTH = "feb5f43";
 
 /** 0.11.0. Its backups name the members, and a folder that starts under another name joins as a new member. */
-export const NEWEST = "41a290a";
+export const ELEVENTH = "41a290a";
+
+/** 0.12.0. Its nodes share one time after a power cut, also if that is a guess. */
+export const NEWEST = "f8436dc";
 
 /** For a release without a recorded plain folder, the release that writes the same one. */
 const SAME_FOLDER_AS: Readonly<Record<string, string>> = {
@@ -82,6 +85,7 @@ const SAME_FOLDER_AS: Readonly<Record<string, string>> = {
   [EIGHTH]: SIXTH,
   [NINTH]: SIXTH,
   [TENTH]: SIXTH,
+  [ELEVENTH]: SIXTH,
   [NEWEST]: SIXTH,
 };
 
