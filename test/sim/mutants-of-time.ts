@@ -58,6 +58,12 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     replace: "isConfirmed && ageMs > 0",
   },
   {
+    name: "power cuts: a time that was just confirmed follows NTP only after ten minutes",
+    file: "lib/core/time/cluster-time.ts",
+    find: "sinceMs - this.#bornMs < NTP_MS",
+    replace: "sinceMs - this.#bornMs < -Infinity",
+  },
+  {
     name: "power cuts: a new primary returns to its own clock",
     file: "lib/core/time/time-votes.ts",
     find: "middleOf(shared, ballot) : [ballot.ours]",
