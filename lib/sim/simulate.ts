@@ -162,7 +162,7 @@ async function converge(world: World, machines: readonly Machine[], checkSliding
 
 async function awaitSweep(world: World, checked: readonly Machine[]): Promise<void> {
   await run(world, world.events.nowMs + NEXT_SWEEP_MS);
-  if (world.failure === undefined) for (const machine of checked) checkSwept(world, machine);
+  if (world.failure === undefined) checkSwept(world, checked);
 }
 
 /** With pages of one byte, every entry is deferred as large. Each page then scans the rest, which takes seconds in such small, slow steps. */

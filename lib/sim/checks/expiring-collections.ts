@@ -32,6 +32,8 @@ export function holdersOf(world: World, machines: readonly Machine[], key: Entry
     const { kv } = running!;
     if (!kv.stores.isHere(key)) return [];
     const store = kv.stores.storeOf(key);
+    const isLost = store.quarantine.isQuarantined(key) || store.quarantine.hasLostMembers(key);
+    world.shares.judges("collection-shown", isLost ? "only-copy-lost" : undefined);
     if (!store.quarantine.hasLostMembers(key) && !store.quarantine.isQuarantined(key)) return { name, store, kv };
     try {
       kv.get(key);
@@ -109,8 +111,8 @@ export function checkExpiringCollections(world: World, machines: readonly Machin
       const isLate = (siblings: Siblings): boolean =>
         additionsIn(siblings).some((added) => coveredMs < 0 || (added.stamp.ms > coveredMs && positionOf(added) > setAt));
       const isMissing = stored.some(([, siblings], at) => isLate(siblings) && !shown.includes(ids[at]!));
-      // A hash that was stored whole, before all peers had answered, has members and a TTL of its own.
-      const isWrong = store.read(key).length === 0 && (isMissing || shown.some((id) => !ids.includes(id)));
+      // A hash that was stored whole, before all peers had answered, has further members.
+      const isWrong = isMissing || (store.read(key).length === 0 && shown.some((id) => !ids.includes(id)));
       if (isWrong || shown.length !== (collection?.count ?? 0))
         world.fail("wrong-members", `${name} stores ${ids.join()} in ${key}, but shows ${shown.join()} and counts ${collection?.count}`);
     }

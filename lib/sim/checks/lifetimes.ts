@@ -2,16 +2,21 @@
  * Checks that values live as long as their TTL, measured in the simulation's true time, which no node can see.
  *
  * A node that restarts with a wrong clock and no other time source cannot know the time until it meets a peer that does. Until then, its
- * reads and the TTLs that it assigns are not checked. It must still not remove values early.
+ * reads and the TTLs that it assigns are excused. It must still not remove values early.
+ *
+ * Wrong clocks can also mislead the whole cluster. That excuses the TTLs which run meanwhile. Those that are set once all nodes have one
+ * confirmed time again are judged, even if that time is wrong.
  */
 import type { Sibling } from "../../core/data/entry.ts";
 import { EXPIRY, expiryAfter, keyFromBytes, keyOfRow } from "../../core/data/layout.ts";
 import type { Store } from "../../core/store/store.ts";
+import { AGREE_MS, NEAR_MS, nearGroupOf } from "../../core/time/agreement.ts";
 import type { Coverage } from "../coverage.ts";
 import type { Events } from "../events.ts";
+import type { Excuse } from "../excuses.ts";
 import type { Ledger } from "./ledger.ts";
-import { SESSIONS_MAX } from "../generate/sessions.ts";
-import { losesFolder, type Plan, type PlannedFault } from "../plan.ts";
+import type { Plan } from "../plan.ts";
+import type { Shares } from "../shares.ts";
 import type { MachineClock, NodeClock } from "../world/clock.ts";
 
 /** The part of the world that these checks need. */
@@ -20,6 +25,7 @@ interface WorldView {
   readonly events: Events;
   readonly coverage: Coverage;
   readonly ledger: Ledger;
+  readonly shares: Shares;
   fail(check: string, detail: string): void;
 }
 
@@ -27,13 +33,13 @@ interface WorldView {
 const ERROR_MS = 1_500;
 const ERROR_SHARE = 0.02;
 
-/** Faults that delay a message or its receiver. Clock synchronisation can then be wrong by half the delay. */
-const SLOW = new Set(["delay", "reorder", "pause", "slow-disk"]);
-const SLOW_ERROR_MS = 16_000;
-
 interface Lifetime {
-  readonly endsMs: number;
+  /** In true time. */
+  readonly setMs: number;
   readonly ttlMs: number;
+  readonly setBy: NodeClock;
+  /** Why the node that set it may have had another time than the others. */
+  readonly excuse: Excuse | undefined;
 }
 
 export class Lifetimes {
@@ -41,17 +47,22 @@ export class Lifetimes {
   readonly #errorMs: number;
   /** Keyed by expiry in cluster time. A merge always keeps one of the assigned expiries. */
   readonly #lifetimes = new Map<number, Lifetime>();
+  /** Of each node's latest process, which may have stopped. */
+  readonly #clocks = new Map<string, NodeClock>();
   /** Nodes that cannot know the time. */
   readonly #lost = new Set<string>();
   /** Nodes whose time is more than a guess from their own clock. */
   readonly #sure = new Set<string>();
-  /** Set when nodes without a reliable time may have agreed on a wrong one. TTLs cannot be checked after that. */
-  #isUnknowable = false;
+  /** The latest period in which the cluster may have changed its time. It ends at Infinity while it lasts. */
+  #misled: { readonly excuse: Excuse; untilMs: number } | undefined;
 
   constructor(world: WorldView) {
     this.#world = world;
-    const { faults, settings } = world.plan;
-    this.#errorMs = ERROR_MS + settings.linkMs + settings.diskMs + (faults.some(({ kind }) => SLOW.has(kind)) ? SLOW_ERROR_MS : 0);
+    this.#errorMs = ERROR_MS + world.plan.settings.linkMs + world.plan.settings.diskMs;
+  }
+
+  watch(node: string, clock: NodeClock): void {
+    this.#clocks.set(node, clock);
   }
 
   /** Called when a node starts. `isLost` is true if its only time source is its own clock, which is wrong. */
@@ -69,43 +80,85 @@ export class Lifetimes {
     if (isNewlySure) this.#sure.add(node);
     // The first nodes to become sure have adopted the guess of one of them.
     const isFirst = isNewlySure && !peers.some((peer) => this.#sure.has(peer));
-    if (isFirst && [node, ...peers].some((one) => this.#lost.has(one))) this.#isUnknowable = true;
+    if (isFirst && [node, ...peers].some((one) => this.#lost.has(one))) this.#mislead("time-guessed");
+    this.#followClocks(node, peers);
     // A node that is still guessing may have adopted a wrong guess.
     if (isGuessing && peers.some((peer) => this.#lost.has(peer))) this.#lost.add(node);
     // A node that is still guessing has learned nothing from its peers.
     if (!this.#lost.has(node) || peers.length === 0 || isGuessing) return;
-    if (peers.every((peer) => this.#lost.has(peer))) {
-      this.#isUnknowable = true;
-      return;
-    }
+    if (peers.every((peer) => this.#lost.has(peer))) return this.#mislead("time-guessed");
     this.#lost.delete(node);
     this.#world.coverage.count("time-learned");
   }
 
   /** Records a value that a node wrote or touched. `nowMs` is the node's own time. */
   issue(node: string, { expiresAtMs }: Sibling, nowMs: number): void {
-    if (expiresAtMs === 0 || this.#lost.has(node)) return;
-    const ttlMs = expiresAtMs - nowMs;
-    this.#lifetimes.set(expiresAtMs, { endsMs: this.#world.events.trueMs + ttlMs, ttlMs });
+    const excuse = this.#excuseOf(node);
+    // An increment keeps its deadline, which a node with a better time may have set.
+    if (expiresAtMs === 0 || (excuse !== undefined && this.#lifetimes.has(expiresAtMs))) return;
+    this.#lifetimes.set(expiresAtMs, {
+      setMs: this.#world.events.trueMs,
+      ttlMs: expiresAtMs - nowMs,
+      setBy: this.#clocks.get(node)!,
+      excuse,
+    });
   }
 
   checkSwept(node: string, sibling: Sibling): void {
-    this.#check(node, sibling, "removed-too-soon");
+    this.#check(node, sibling, "removed-too-soon", this.#delayOf(node));
   }
 
   /** Checks a read that showed the value, or hid it as expired. */
   checkRead(node: string, sibling: Sibling, isShown: boolean): void {
-    if (!this.#lost.has(node)) this.#check(node, sibling, isShown ? "shown-too-long" : "hidden-too-soon");
+    this.#check(node, sibling, isShown ? "shown-too-long" : "hidden-too-soon", this.#excuseOf(node));
   }
 
-  #check(node: string, sibling: Sibling, check: "removed-too-soon" | "hidden-too-soon" | "shown-too-long"): void {
+  #check(
+    node: string,
+    sibling: Sibling,
+    check: "removed-too-soon" | "hidden-too-soon" | "shown-too-long",
+    ofNode: Excuse | undefined,
+  ): void {
     const lifetime = this.#lifetimes.get(sibling.expiresAtMs);
-    if (lifetime === undefined || this.#isUnknowable) return;
-    const leftMs = lifetime.endsMs - this.#world.events.trueMs;
+    if (lifetime === undefined) return;
+    const ofCluster = this.#misled !== undefined && lifetime.setMs <= this.#misled.untilMs ? this.#misled.excuse : undefined;
+    // However wrong a time is, the error cancels out at the process that has set the TTL, until its time steps.
+    const hasSameTime = lifetime.setBy === this.#clocks.get(node) && lifetime.setBy.steppedMs < lifetime.setMs;
+    if (!this.#world.shares.judges(check, hasSameTime ? undefined : (ofCluster ?? lifetime.excuse ?? ofNode))) return;
+    const leftMs = lifetime.setMs + lifetime.ttlMs - this.#world.events.trueMs;
     const wrongMs = check === "shown-too-long" ? -leftMs : leftMs;
     this.#world.coverage.count(check === "shown-too-long" ? "lived" : "ended");
     if (wrongMs > this.#errorMs + ERROR_SHARE * lifetime.ttlMs)
       this.#world.fail(check, `at ${node}: ${this.#world.ledger.label(sibling.dot)}, by ${Math.round(wrongMs)} ms`);
+  }
+
+  #excuseOf(node: string): Excuse | undefined {
+    return this.#lost.has(node) ? "time-guessed" : this.#delayOf(node);
+  }
+
+  #delayOf(node: string): Excuse | undefined {
+    return this.#clocks.get(node)!.uncertaintyMs > AGREE_MS ? "time-delayed" : undefined;
+  }
+
+  #mislead(excuse: Excuse): void {
+    this.#misled = { excuse, untilMs: Infinity };
+  }
+
+  /** Begins a period if the clocks in this node's reach agree on another time, and ends one if all nodes have one confirmed time. */
+  #followClocks(node: string, peers: readonly string[]): void {
+    const { errorMs, machine } = this.#clocks.get(node)!;
+    const isOff = (offsetMs: number): boolean => Math.abs(offsetMs - errorMs) > NEAR_MS - ERROR_MS;
+    if (isOff(machine.offsetMs) && this.#clocksAgree([node, ...peers])) return this.#mislead("clocks-agree");
+    if (this.#misled?.untilMs !== Infinity) return;
+    const all = [...this.#clocks.values()];
+    if (all.some((clock) => clock.time.isGuessed || Math.abs(clock.errorMs - errorMs) > AGREE_MS)) return;
+    this.#misled.untilMs = this.#world.events.trueMs;
+    this.#lost.clear();
+  }
+
+  #clocksAgree(nodes: readonly string[]): boolean {
+    const clocks = nodes.flatMap((node) => this.#clocks.get(node) ?? []).map(({ machine }) => ({ aheadMs: machine.offsetMs, errorMs: 0 }));
+    return nearGroupOf(clocks).length === clocks.length && (clocks.length > 1 || this.#world.plan.nodes.length === 1);
   }
 }
 
@@ -117,21 +170,18 @@ interface Sweeper {
   readonly running: { readonly clock: NodeClock } | undefined;
 }
 
-/** Checks that expired values were removed promptly. Skipped if a short push queue or an uncertain clock may delay the sweep. */
-export function checkSwept(world: WorldView, machine: Sweeper): void {
-  const { settings, faults } = world.plan;
-  if (settings.pushKeysMax <= SESSIONS_MAX || faults.some(mayLoseTime)) return;
-  // A single node has no peer to confirm its time, and waits before it removes anything.
-  if (world.plan.nodes.length === 1 && machine.running!.clock.time.isGuessed) return;
-  const end = expiryAfter(machine.clock.now().wallMs - SWEPT_WITHIN_MS);
-  const [due] = machine.stores.flatMap(({ reader }) => reader.range(EXPIRY, end, 1).rows);
-  if (due !== undefined)
-    world.fail("expired-kept", `${machine.name} still holds ${keyFromBytes(keyOfRow(due.value))}, which expired long ago`);
-}
-
 const SWEPT_WITHIN_MS = 5_000;
 
-/** A node that loses its data directory also loses its saved cluster time. */
-function mayLoseTime(fault: PlannedFault): boolean {
-  return losesFolder(fault) || fault.kind === "clock" || fault.kind === "restart-clock";
+/** Checks that each node has removed its expired values promptly. Call this when the nodes have converged. */
+export function checkSwept(world: WorldView, machines: readonly Sweeper[]): void {
+  // Right clocks confirm a time as soon as their nodes meet.
+  const mayGuess = machines.length === 1 || machines.some(({ clock }) => clock.offsetMs !== 0);
+  for (const { name, stores, running } of machines) {
+    const { clock } = running!;
+    const { wallMs, monotonicMs } = clock.now();
+    const waits = (mayGuess && clock.time.isGuessed) || monotonicMs - Math.max(clock.steppedMs, clock.confirmedMs) < SWEPT_WITHIN_MS;
+    if (!world.shares.judges("expired-kept", waits ? "removal-waits" : undefined)) continue;
+    const [due] = stores.flatMap(({ reader }) => reader.range(EXPIRY, expiryAfter(wallMs - SWEPT_WITHIN_MS), 1).rows);
+    if (due !== undefined) world.fail("expired-kept", `${name} still holds ${keyFromBytes(keyOfRow(due.value))}, which expired long ago`);
+  }
 }

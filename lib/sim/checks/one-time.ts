@@ -3,6 +3,7 @@
  *
  *   two-times     once the faults are over, all nodes have one time
  *   time-wrong    after the operator has corrected all clocks, that time is right and confirmed
+ *   time-late     if the wrong time was under an hour old, that takes less than the ten minutes of an older one
  *   lock-ended    a lock lasts for its TTL in true time, but for the cases that the manual admits
  *   fence-fell    on a single node and with voters, each owner of a lock gets a greater fencing number
  *   held-unseen   a node that keeps expired values reports how far its removal lags
@@ -11,8 +12,11 @@ import { FENCE_TICKS } from "../../core/data/time.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
 import { runConfirmed } from "../../core/routing/confirmed.ts";
+import { AGREE_MS } from "../../core/time/agreement.ts";
 import { REPORT_VALID_MS } from "../../core/time/peer-times.ts";
+import type { Excuse } from "../excuses.ts";
 import { ENDING_MS, FIRST_CUT_MS, SHORT_LEAP_MS } from "../generate/power-cuts.ts";
+import type { PlannedFault } from "../plan.ts";
 import { EPOCH_MS } from "../world/clock.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
@@ -24,6 +28,8 @@ const ERROR_MS = 3_000;
 const NEAR_MS = 60_000 + ERROR_MS;
 const LOCK_MS = 60_000;
 const SESSION_MS = 3_600_000;
+/** Clocks correct a time of this age promptly. */
+const YOUNG_MS = 3_600_000;
 /** The other nodes leave a value to its writer for an hour. */
 const HELD_AFTER_MS = 3_600_000 + 120_000;
 /** A node boots and hears of its peers within this time, not counting leaps. */
@@ -41,7 +47,7 @@ export function playPowerCuts(world: World, machines: readonly Machine[]): () =>
     if (plan.hubs !== undefined) checkHub(world, machines[0]!);
     for (const machine of machines) correctClock(world, machine);
   });
-  for (const afterMs of [15_000, 20_000, 25_000, 30_000]) events.at(endingMs + afterMs, () => events.leap(SHORT_LEAP_MS));
+  events.at(endingMs + 14_000, () => awaitCorrection(world, machines));
   return () => {
     checkOneTime(world, machines);
     for (const machine of machines) {
@@ -51,6 +57,25 @@ export function playPowerCuts(world: World, machines: readonly Machine[]): () =>
         world.fail("time-wrong", `${machine.name} is off by ${errorMs} ms${isGuessed ? ", and guesses" : ""}`);
     }
   };
+}
+
+/** Lets the corrected clocks agree for a quarter of an hour. */
+function awaitCorrection(world: World, machines: readonly Machine[]): void {
+  const { events, plan } = world;
+  const processes = machines.map(({ running }) => running);
+  const hasRestarted = () => machines.some(({ running }, at) => running === undefined || running !== processes[at]);
+  const isYoung = processes.every((running) => running !== undefined && running.clock.time.report(events.trueMs).ageMs < YOUNG_MS);
+  const leapAfter = (afterMs: number) => events.after(afterMs, () => events.leap(SHORT_LEAP_MS));
+  [1_000, 6_000, 11_000, 16_000].forEach(leapAfter);
+  events.after(10_999, () => {
+    const late = machines.find((machine) => Math.abs(errorOf(world, machine)) > NEAR_MS);
+    if (isYoung && !hasRestarted() && late !== undefined)
+      world.fail("time-late", `${late.name} is still off by ${errorOf(world, late)} ms`);
+  });
+  // Voters crash at any moment until the plan ends. A node that starts times the clocks' agreement anew, so it needs ten more minutes.
+  events.at(plan.endMs - 1, () => {
+    if (hasRestarted()) [2_500, 4_000, 5_500].forEach(leapAfter);
+  });
 }
 
 function correctClock(world: World, machine: Machine): void {
@@ -116,8 +141,7 @@ function playLocks(world: World, machines: readonly Machine[]): void {
   let owners = 0;
   const onGranted = (grant: Grant): void => {
     world.log(() => `the lock is granted, at a time that is ${grant.errorMs} ms ahead`);
-    if (held !== undefined && grant.trueMs - held.trueMs < LOCK_MS - ERROR_MS && !mayEndEarly(world, machines, held, grant))
-      world.fail("lock-ended", `a lock of ${LOCK_MS} ms has a new owner after ${grant.trueMs - held.trueMs} ms`);
+    if (held !== undefined) checkLock(world, machines, held, grant);
     held = grant;
   };
   const onFenced = (grant: Grant): void => {
@@ -167,19 +191,34 @@ async function acquire(world: World, machine: Machine, operation: KvOperation, o
   }
 }
 
-/** The time steps while nodes meet after a reboot, when a clock is set under a guess, and when all clocks agree on another time. */
-function mayEndEarly({ plan }: World, machines: readonly Machine[], first: Grant, second: Grant): boolean {
-  const changesMs = plan.faults.flatMap((fault) => {
-    if (fault.kind === "restart-clock" || fault.kind === "clock") return fault.atMs;
-    return fault.kind === "cut" ? fault.untilMs : [];
-  });
+function checkLock(world: World, machines: readonly Machine[], first: Grant, second: Grant): void {
+  const hasStepped = second.errorMs - first.errorMs > AGREE_MS;
+  if (!world.shares.judges("lock-ended", hasStepped ? excuseOfStep(world, machines, first, second) : undefined)) return;
+  const heldMs = second.trueMs - first.trueMs;
+  if (heldMs < LOCK_MS - ERROR_MS) world.fail("lock-ended", `a lock of ${LOCK_MS} ms has a new owner after ${heldMs} ms`);
+}
+
+/** A confirmed time steps only if all machines reboot, or if the clocks agree on another. A split alone never moves it. */
+function excuseOfStep({ plan }: World, machines: readonly Machine[], first: Grant, second: Grant): Excuse | undefined {
   const isRecent = (atMs: number): boolean => first.nowMs - SETTLING_MS <= atMs && atMs <= second.nowMs;
-  const isUnsettled = [...changesMs, plan.endMs - ENDING_MS + 5_000].some(isRecent);
+  const hasRebooted = ({ name }: Machine): boolean =>
+    plan.faults.some(
+      (fault) =>
+        fault.kind === "restart-clock" && fault.reboots && fault.node === name && first.nowMs <= fault.atMs && isRecent(fault.atMs),
+    );
+  if (machines.every(hasRebooted)) return "time-guessed";
   // A clock that shows 1970 has no vote.
   const offsetsMs = machines.map(({ clock }) => clock.offsetMs).filter((offsetMs) => offsetMs !== -EPOCH_MS);
-  const followsClocks = ({ errorMs }: Grant) => offsetsMs.every((offsetMs) => Math.abs(offsetMs - errorMs) <= NEAR_MS);
+  const backersOf = ({ errorMs }: Grant): number => offsetsMs.filter((offsetMs) => Math.abs(offsetMs - errorMs) <= NEAR_MS).length;
+  if (backersOf(second) === offsetsMs.length && backersOf(first) < offsetsMs.length) return "clocks-agree";
+  const isUnsettled = [...plan.faults.flatMap(meetingsOf), plan.endMs - ENDING_MS + 5_000].some(isRecent);
   // A long leap outlasts the peers' reports, as a long split does. The first peer to answer is then the only one in reach.
   const meetsAgain = plan.faults.some((fault) => fault.kind === "leap" && fault.byMs > REPORT_VALID_MS && isRecent(fault.atMs));
-  const isBacked = offsetsMs.filter((offsetMs) => Math.abs(offsetMs - second.errorMs) <= NEAR_MS).length > 1;
-  return isUnsettled || (first.isGuessed && meetsAgain && isBacked) || (followsClocks(second) && !followsClocks(first));
+  return first.isGuessed && (isUnsettled || (meetsAgain && backersOf(second) > 1)) ? "time-guessed" : undefined;
+}
+
+/** When the fault shows a guessing node another clock. */
+function meetingsOf(fault: PlannedFault): number[] {
+  if (fault.kind === "restart-clock" || fault.kind === "clock") return [fault.atMs];
+  return fault.kind === "cut" ? [fault.untilMs] : [];
 }

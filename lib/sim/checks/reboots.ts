@@ -1,9 +1,9 @@
 /**
  * The clients of shops that reboot with wrong clocks (generate/reboots.ts), with a user's checks:
  *
- *   removed-too-soon   no sweep removes a value that a node with the right time wrote, before its real deadline
- *   expired-kept       a node whose time is a guess still frees the values that it has written
- *   time-wrong         a corrected clock corrects a guess of its own, and in the end a confirmed time and its timestamps are right
+ *   lasting-removed    no sweep removes a value before its real deadline, or earlier than its writer's guess was behind
+ *   own-kept           a node whose time is a guess still frees the values that it has written
+ *   time-wrong         a corrected clock corrects a guess of its own, and in the end the time and its timestamps are right
  */
 import { keyToBytes } from "../../core/data/layout.ts";
 import { isFarAhead } from "../../core/data/time.ts";
@@ -25,6 +25,8 @@ interface Written {
   readonly writer: Machine;
   /** In true time. */
   readonly deadlineMs: number;
+  /** How far the writer's guess was behind, or 0. */
+  readonly behindMs: number;
 }
 
 /** Returns the check for when the nodes have converged. */
@@ -34,17 +36,20 @@ export function playReboots(world: World, machines: readonly Machine[]): () => v
   const written: Written[] = [];
   const checkKept = (holdersOf: (value: Written) => readonly Machine[]): void => {
     for (const value of written.filter(({ deadlineMs }) => events.trueMs + ERROR_MS < deadlineMs)) {
+      const mayHaveEnded = events.trueMs + ERROR_MS >= value.deadlineMs - value.behindMs;
+      if (!world.shares.judges("lasting-removed", mayHaveEnded ? "time-guessed" : undefined)) continue;
       const loser = holdersOf(value).find((machine) => machine.isRunning && !holds(machine, value.key));
-      if (loser !== undefined) world.fail("removed-too-soon", `${loser.name} has lost ${value.key}`);
+      if (loser !== undefined) world.fail("lasting-removed", `${loser.name} has lost ${value.key}`);
     }
   };
   const writeLasting = (writer: Machine): void => {
     const key = `${PREFIX}${writer.name}/${events.nowMs}`;
     const ttlMs = prng.pick(TTLS_MS);
     const value = { key, writer, deadlineMs: events.trueMs + ttlMs };
-    const wasRight = isRight(world, writer);
+    const behindMsNow = () => (writer.running?.clock.time.isGuessed === true ? Math.max(0, -errorOf(world, writer)) : 0);
+    const behindMs = behindMsNow();
     const operation = prng.chance(0.5) ? setField(key, "first", ttlMs) : { key, value: Buffer.from("1"), ttlMs };
-    write(writer, operation, () => wasRight && written.push(value));
+    write(writer, operation, () => written.push({ ...value, behindMs: Math.max(behindMs, behindMsNow()) }));
   };
   for (let atMs = WRITE_EVERY_MS; atMs < plan.endMs; atMs += WRITE_EVERY_MS)
     events.at(atMs + prng.below(1_000), () => {
@@ -74,20 +79,16 @@ function isRight(world: World, machine: Machine): boolean {
 
 function writeBrief(world: World, machine: Machine): void {
   const { running, name } = machine;
-  if (running?.clock.time.isGuessed !== true || !running.node.replica.time.isCertain(running.clock.now())) return;
-  // A long leap outlasts the peers' reports, so a guess that came from a peer changes for a moment.
-  const isNearLeap = (atMs: number) => world.events.nowMs - SWEPT_ONCE_MS < atMs && atMs < world.events.nowMs + FREED_WITHIN_MS;
-  if (world.plan.faults.some(({ kind, atMs }) => kind === "leap" && isNearLeap(atMs))) return;
-  const key = `${PREFIX}${name}/brief/${world.events.nowMs}`;
-  const errorMs = errorOf(world, machine);
-  world.events.after(SWEPT_ONCE_MS, () => write(machine, { key, value: Buffer.from("1"), ttlMs: BRIEF_TTL_MS }));
-  let isSameTime = true;
-  // The time may step, and return. Once it is confirmed, the sweep first removes all older values that it has held.
-  const isSameGuess = () =>
-    machine.running === running && running.clock.time.isGuessed && Math.abs(errorOf(world, machine) - errorMs) < ERROR_MS;
-  for (let afterMs = 500; afterMs <= FREED_WITHIN_MS; afterMs += 500) world.events.after(afterMs, () => (isSameTime &&= isSameGuess()));
-  world.events.after(FREED_WITHIN_MS, () => {
-    if (isSameTime && holds(machine, key)) world.fail("expired-kept", `${name} still holds ${key}, which it has written itself`);
+  if (running?.clock.time.isGuessed !== true) return;
+  const { events } = world;
+  const [key, sinceMs] = [`${PREFIX}${name}/brief/${events.nowMs}`, events.trueMs];
+  // The promise begins ten minutes after the start.
+  if (!running.node.replica.time.isCertain(running.clock.now())) return;
+  events.after(SWEPT_ONCE_MS, () => write(machine, { key, value: Buffer.from("1"), ttlMs: BRIEF_TTL_MS }));
+  events.after(FREED_WITHIN_MS, () => {
+    const hasOtherTime = machine.running !== running || running.clock.steppedMs >= sinceMs;
+    if (world.shares.judges("own-kept", hasOtherTime ? "removal-waits" : undefined) && holds(machine, key))
+      world.fail("own-kept", `${name} still holds ${key}, which it has written itself`);
   });
 }
 
@@ -108,9 +109,8 @@ function expectCorrections(world: World, machine: Machine, hubs: readonly Machin
 
 function checkConfirmedTime(world: World, machine: Machine): void {
   const { running, store, name } = machine;
-  const isHub = world.plan.nodes.slice(0, world.plan.hubs).some((hub) => hub.name === name);
   const isConfirmed = !running!.clock.time.isGuessed;
-  if ((isHub || isConfirmed) && !isRight(world, machine)) world.fail("time-wrong", `${name} is off by ${errorOf(world, machine)} ms`);
+  if (!isRight(world, machine)) world.fail("time-wrong", `${name} is off by ${errorOf(world, machine)} ms`);
   if (isConfirmed && isFarAhead(store!.stamps.latest, running!.clock.now().wallMs))
     world.fail("time-wrong", `the timestamps of ${name} are still far ahead`);
 }

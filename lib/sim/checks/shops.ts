@@ -15,6 +15,7 @@ const CARTS = Array.from({ length: 12 }, (_, at) => `${PREFIX}cart/${at}`);
 const CART_TTL_MS = 30 * 60_000;
 const EXTENDED_MS = 100 * 86_400_000;
 const FREED_WITHIN_MS = 60_000;
+const PUSHED_WITHIN_MS = 2_000;
 
 /** Returns the check for when the nodes have converged. */
 export function playShops(world: World, machines: ReadonlyMap<string, Machine>): () => void {
@@ -70,20 +71,24 @@ function playCarts(world: World, machines: ReadonlyMap<string, Machine>, carts: 
 
 function playTraffic(world: World, machines: readonly Machine[], { fromMs, everyMs, ttlMs }: PlannedTraffic): void {
   const { events, plan } = world;
-  const due: string[] = [];
+  const checkFreed = (key: string, shop: Machine, atMs: number): void => {
+    world.coverage.count("lapsed-gone");
+    // What full hubs have refused stays at its shop, which has no proof for the other shops.
+    const isRefused = machines.slice(0, plan.hubs).every((hub) => isFullAt(world, hub, atMs + PUSHED_WITHIN_MS));
+    for (const machine of machines) {
+      const isJudged = world.shares.judges("hash-kept", isRefused && machine === shop ? "removal-waits" : undefined);
+      if (isJudged && machine.store?.collections.has(key) === true)
+        world.fail("hash-kept", `${machine.name} still holds ${key}, which expired over a minute ago`);
+    }
+  };
   for (let atMs = fromMs; atMs < plan.endMs; atMs += everyMs)
     for (const shop of machines.slice(plan.hubs)) {
       const key = `${PREFIX}${shop.name}/${atMs}`;
       events.at(atMs, () => write(shop, setField(key, "count", ttlMs)));
-      if (atMs + ttlMs + FREED_WITHIN_MS < plan.endMs) due.push(key);
+      if (atMs + ttlMs + FREED_WITHIN_MS < plan.endMs) events.at(plan.endMs - 1, () => checkFreed(key, shop, atMs));
     }
-  // What a full hub has refused stays at its shop, which has no proof for the other shops.
-  const full = machines.filter(({ name }) => plan.faults.some((fault) => fault.kind === "no-space" && fault.node === name));
-  events.at(plan.endMs - 1, () => {
-    for (const { name, store } of full.length > 0 ? full : machines) {
-      world.coverage.count("lapsed-gone");
-      const kept = due.filter((key) => store?.collections.has(key));
-      if (kept.length > 0) world.fail("expired-kept", `${name} still holds ${kept.length} hashes that expired over a minute ago`);
-    }
-  });
+}
+
+function isFullAt({ plan }: World, { name }: Machine, atMs: number): boolean {
+  return plan.faults.some((fault) => fault.kind === "no-space" && fault.node === name && fault.atMs <= atMs && atMs < fault.untilMs);
 }

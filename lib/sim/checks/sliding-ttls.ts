@@ -1,10 +1,11 @@
 /**
  * Clients that keep extending the TTLs of their keys, one client for each key, as sessions and carts do. The check is a user's, and knows
  * none of the product's durations: a key whose last acknowledged deadline has not passed, and which nobody deleted, has all its members.
- * Any other key is gone.
+ * Any other key is gone. After a write without an answer, a key is in the state before or after it.
  */
 import { suffixOf } from "../../core/collections/ids.ts";
 import { additionOfRecord } from "../../core/collections/stream.ts";
+import { collectionOf as collectionIn } from "../../core/collections/whole.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { ownerOf } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -20,8 +21,8 @@ const PREFIX = "sliding/";
 const KEYS_PER_KIND = 3;
 const NAMES = ["p", "q", "r"].map((name) => Buffer.from(name));
 
-/** A deadline this close to the check may have passed or not. */
-const UNSURE_MS = 30_000;
+/** The nodes' time may differ from the true time by this much. */
+const ERROR_MS = 3_000;
 
 /** Longer than any run without its leap. */
 const BEYOND_THE_END_MS = 3_600_000;
@@ -81,8 +82,8 @@ class SlidingClient {
   readonly #prng: Prng;
   /** The key's tag after the last reply. The client waits for a node that shows it, so its own writes are never concurrent. */
   #tag: string | undefined;
-  /** The last acknowledged deadline: 0 after a deletion, and Infinity without a TTL. Undefined while an outcome is unknown. */
-  #deadlineMs: number | undefined = 0;
+  /** The key's deadline lies between these: 0 after a deletion, and Infinity without a TTL. A TTL begins between request and reply. */
+  #deadlinesMs: readonly number[] = [0];
 
   constructor(world: World, machines: ReadonlyMap<string, Machine>, key: string, kind: Kind, leapMs: number) {
     this.#world = world;
@@ -95,11 +96,11 @@ class SlidingClient {
   }
 
   check(): void {
-    const leftMs = (this.#deadlineMs ?? NaN) - this.#nowMs;
-    if (!(Math.abs(leftMs) > UNSURE_MS)) return;
-    const wanted = leftMs > 0 ? this.#kind.count : 0;
+    const mayLive = Math.max(...this.#deadlinesMs) > this.#nowMs - ERROR_MS;
+    const mayBeGone = Math.min(...this.#deadlinesMs) < this.#nowMs + ERROR_MS;
     for (const { name, kv } of holdersOf(this.#world, [...this.#machines.values()], this.#key)) {
       const count = this.#countAt(kv);
+      const wanted = mayLive && (count > 0 || !mayBeGone) ? this.#kind.count : 0;
       this.#world.coverage.count(wanted > 0 ? "extended-kept" : "lapsed-gone");
       if (count !== wanted)
         this.#world.fail(wanted > 0 ? "extended-lost" : "lapsed-returned", `${name} shows ${count} of ${wanted} in ${this.#key}`);
@@ -112,7 +113,8 @@ class SlidingClient {
 
   #countAt(kv: Kv): number {
     const value = kv.get(this.#key);
-    return value === undefined ? 0 : (value.collection?.count ?? 1);
+    // A hash or a set is stored whole until all peers have answered.
+    return value === undefined ? 0 : (collectionIn(value, "latest")?.count ?? 1);
   }
 
   #next(): void {
@@ -136,8 +138,9 @@ class SlidingClient {
     const { kv } = running;
     if (kv.get(this.#key)?.tag !== this.#tag) return true;
     const { write, ttlMs, isLast } = this.#choose();
-    const deadlineMs = ttlMs === 0 ? 0 : this.#nowMs + ttlMs;
-    this.#deadlineMs = undefined;
+    const deadlineFromNow = (): number => (ttlMs === 0 ? 0 : this.#nowMs + ttlMs);
+    const earliestMs = deadlineFromNow();
+    this.#deadlinesMs = [...this.#deadlinesMs, earliestMs];
     const run = async (): Promise<string | undefined> => {
       await kv.write([{ key: this.#key, ...write }]);
       return this.#countAt(kv) === this.#kind.count ? kv.get(this.#key)?.tag : undefined;
@@ -147,10 +150,12 @@ class SlidingClient {
     } catch (error) {
       if (error instanceof ConcordError) return false;
       throw error;
+    } finally {
+      this.#deadlinesMs = [...this.#deadlinesMs, deadlineFromNow()];
     }
     // The key has expired while the extension waited.
     if (this.#tag === undefined && ttlMs !== 0) return false;
-    this.#deadlineMs = deadlineMs;
+    this.#deadlinesMs = [earliestMs, deadlineFromNow()];
     return !isLast;
   }
 

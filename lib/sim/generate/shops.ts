@@ -92,8 +92,7 @@ function withCarts(star: Plan, prng: Prng, noise: readonly PlannedFault[]): Plan
   return {
     ...star,
     nodes: star.nodes.map((node) => ({ ...node, startMs: startMsOf(node) })),
-    // A TTL that a copied folder has inherited would confuse the check of lifetimes.
-    operations: star.operations.filter(({ atMs, parts }) => !isSplit(atMs) && parts.every(({ ttlMs }) => ttlMs === 0)),
+    operations: star.operations.filter(({ atMs }) => !isSplit(atMs)),
     endMs: 1_000 * AT.end,
     shops: { carts },
     faults: [...star.faults, ...faults],

@@ -452,6 +452,7 @@ export class Machine implements Receiver {
     const { name } = this;
     const { count, rebuilt, healed, partitions } = data;
     const clock = this.clock.startTime(count === 0, (isLost) => this.#world.lifetimes.start(name, isLost));
+    this.#world.lifetimes.watch(name, clock);
     checkOpening(this.#world, this, { rebuilt, healed }, fate, this.#hitWhileOpening);
     const lostSomething = this.disk.damaged;
     this.disk.damaged = false;
