@@ -224,6 +224,12 @@ longTest("an emptied voter copies nothing from a voter that has lost its record"
   t.is((await simulate(generatePlan(1_799_066_265_187, { primary: "voters" }))).failure, undefined);
 });
 
+longTest("the voters merge when one is being replaced while another has been released for lack of space", async (t) => {
+  const { failure, shares } = await simulate(generatePlan(2_100_000_000_248, { primary: "voters" }));
+  t.is(failure, undefined);
+  t.true(...someOf(shares.counts, ([check, verdict]) => check === "torn-state" && verdict === "majority-lost"));
+});
+
 longTest("a touch does not bring back a value that was deleted at a node that it had not reached", async (t) => {
   t.is((await simulate(generatePlan(1_799_067_645_961))).failure, undefined);
 });

@@ -4,7 +4,7 @@
  */
 import { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
-import type { PrimaryEvent } from "../../core/interface/primary.ts";
+import type { PrimaryEvent, Split } from "../../core/interface/primary.ts";
 import type { Covered } from "../coverage.ts";
 import type { DiskFate, PlannedFailure } from "../plan.ts";
 import type { Faults } from "../world/faults.ts";
@@ -18,6 +18,9 @@ const AIM_MS = 1_000;
 
 /** What a takeover may take beyond the failover time, on a fast network. */
 const TAKEOVER_MS = 2_000;
+
+/** On a slow one, it also waits for this many messages and syncs. */
+const TAKEOVER_STEPS = 8;
 
 /** How long a primary that wakes up may take to store the claim of its successor. */
 const YIELD_MS = 1_000;
@@ -38,8 +41,10 @@ export class Failures {
   /** The terms that such a primary has lost. Their requests may end only after the next failure has begun. */
   readonly #lostTerms = new Set<number>();
   #pausedTerm = 0;
-  /** Such a node may have stored its successor's writes, but not its claim. It cannot rule out a split then. */
-  readonly #failedAsItYielded = new Set<string>();
+  /** The last victim, if it may have stored its successor's writes but not its claim. It cannot rule out a split then. */
+  #failedAsItYielded: string | undefined;
+  /** The splits that were judged. All nodes repeat each. */
+  readonly #splits = new Set<string>();
   #changes = 0;
   /** The writes that clients were told of, or have read. */
   readonly #shown = new Context();
@@ -80,7 +85,8 @@ export class Failures {
     if (failure.how === "cut-off" && this.#isSingle && machines.length === 2) return;
     this.#world.log(() => `failure: ${failure.how} of ${victim.name} for ${failure.forMs} ms`);
     coverage.count(`${failure.how}-of-${isAtPrimary ? "primary" : "follower"}` as Covered);
-    if (victim === this.#paused && !isAtPrimary && events.nowMs < this.#untilMs + YIELD_MS) this.#failedAsItYielded.add(victim.name);
+    const isYielding = victim === this.#paused && !isAtPrimary && events.nowMs < this.#untilMs + YIELD_MS;
+    this.#failedAsItYielded = isYielding ? victim.name : undefined;
     this.#untilMs = events.nowMs + failure.forMs + 1;
     this.#keeper = isAtPrimary ? undefined : primary;
     this.#wonTerm = undefined;
@@ -94,12 +100,12 @@ export class Failures {
   onEvent(machine: Machine, event: PrimaryEvent): void {
     if (event.kind === "primary-split") this.#world.coverage.count("two-primaries");
     if (event.kind === "primary-alone") this.#world.coverage.count("alone");
-    if (event.kind === "primary-split" && this.#isSingle && !this.#failedAsItYielded.has(event.split.yielded))
-      this.#world.fail("two-primaries", `${machine.name} reports a split`);
+    if (event.kind === "primary-split" && this.#isSingle) this.#checkSplit(machine, event.split);
     if (event.kind !== "primary-changed" || !event.primary.isSelf) return;
     this.#world.coverage.count(event.why);
     // The claims of one term can cross on a slow link. The lower one may win first, and then gives way.
-    if (this.#isSingle && (this.#keeper ?? machine) !== machine && event.primary.term !== this.#wonTerm && !this.#isOverloaded())
+    const isNeedless = (this.#keeper ?? machine) !== machine && event.primary.term !== this.#wonTerm;
+    if (this.#judges("needless-takeover") && isNeedless)
       this.#world.fail("needless-takeover", `${machine.name} takes the role from ${this.#keeper?.name}, which has not failed`);
     if (this.#isSingle && !machine.disk.knewAllUntilNow(this.#shown))
       this.#world.fail("acknowledged-lost", `${machine.name} begins to serve without a write that a client knows of`);
@@ -110,8 +116,21 @@ export class Failures {
 
   onUnknownOutcome(machine: Machine, term: number): void {
     this.#world.coverage.count("unknown-outcome");
-    if (this.#isSingle && machine !== this.#paused && !this.#lostTerms.has(term) && !this.#isOverloaded())
-      this.#world.fail("needless-error", `${machine.name} does not know an outcome`);
+    const hasFailed = (machine === this.#paused && term === this.#pausedTerm) || this.#lostTerms.has(term);
+    if (this.#judges("needless-error") && !hasFailed) this.#world.fail("needless-error", `${machine.name} does not know an outcome`);
+  }
+
+  #checkSplit(reporter: Machine, { yielded, untilMs }: Split): void {
+    const split = `${yielded} ${untilMs}`;
+    if (this.#splits.has(split)) return;
+    this.#splits.add(split);
+    if (this.#world.shares.judges("two-primaries", yielded === this.#failedAsItYielded ? "split-suspected" : undefined))
+      this.#world.fail("two-primaries", `${reporter.name} reports a split`);
+  }
+
+  /** While failures overlap, no takeover and no error is needless. */
+  #judges(check: string): boolean {
+    return this.#isSingle && this.#world.shares.judges(check, this.#isOverloaded() ? "write-too-slow" : undefined);
   }
 
   /**
@@ -144,9 +163,12 @@ export class Failures {
 
   #expectTakeover({ how, forMs }: PlannedFailure): void {
     const { events, plan } = this.#world;
-    const limitMs = plan.primary!.failoverMs + TAKEOVER_MS;
-    const isFast = plan.settings.linkMs <= 5 && plan.settings.diskMs <= 20;
-    if (!this.#isSingle || !isFast || forMs < limitMs || how === "stall") return;
+    const { linkMs, diskMs } = plan.settings;
+    const slowMs = linkMs <= 5 && diskMs <= 20 ? 0 : TAKEOVER_STEPS * (linkMs + diskMs);
+    // A primary's heartbeats go on until its disk has taken the failover time for one batch.
+    const limitMs = (how === "stall" ? 2 : 1) * plan.primary!.failoverMs + TAKEOVER_MS + slowMs;
+    if (!this.#isSingle || forMs < limitMs) return;
+    this.#world.shares.judges("slow-takeover", undefined);
     const changes = this.#changes;
     events.after(
       limitMs,

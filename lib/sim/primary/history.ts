@@ -6,6 +6,7 @@
  *
  * A write without an answer may take effect at any later time.
  */
+import type { Excuse } from "../excuses.ts";
 import type { World } from "../world/world.ts";
 
 export interface PairWrite {
@@ -15,8 +16,8 @@ export interface PairWrite {
   /** When a client first knew that it had taken effect. */
   settled: number;
   isAnswered: boolean;
-  /** Whether a repair from the node that ran it may be bringing it in now. A repair goes key by key. */
-  readonly mayArriveLate: () => boolean;
+  /** Why a repair or a merge may have brought only a part of it by now, if it is unanswered. Both go key by key. */
+  readonly whyInPart: () => Excuse | undefined;
 }
 
 export class History {
@@ -25,7 +26,7 @@ export class History {
   #time = 0;
   readonly #given = new Set<number>();
   #highest = 0;
-  readonly #writes: PairWrite[] = [{ value: undefined, began: 0, settled: 0.5, isAnswered: true, mayArriveLate: () => false }];
+  readonly #writes: PairWrite[] = [{ value: undefined, began: 0, settled: 0.5, isAnswered: true, whyInPart: () => undefined }];
   /** When the latest of the settled writes began. It has replaced all that were settled by then. */
   #replacedBefore = 0;
 
@@ -45,8 +46,8 @@ export class History {
   }
 
   /** Returns the function to call when the write is acknowledged. */
-  beginWrite(value: string | undefined, mayArriveLate: () => boolean): () => void {
-    const write: PairWrite = { value, began: ++this.#time, settled: Infinity, isAnswered: false, mayArriveLate };
+  beginWrite(value: string | undefined, whyInPart: PairWrite["whyInPart"]): () => void {
+    const write: PairWrite = { value, began: ++this.#time, settled: Infinity, isAnswered: false, whyInPart };
     this.#writes.push(write);
     return () => {
       write.isAnswered = true;
@@ -61,9 +62,10 @@ export class History {
       const sources = values.map((value) => this.#writes.filter((write) => write.value === value && write.settled > replacedBefore));
       if (sources.some(({ length }) => length === 0))
         return this.#world.fail("stale-read", `a read shows ${values.join(" and ")}, which an acknowledged write had replaced`);
+      const excuses = sources.flat().map((write) => (write.isAnswered ? undefined : write.whyInPart()));
+      const isJudged = this.#world.shares.judges("half-a-transaction", excuses.find(Boolean));
       if (values[0] === values[1]) return values[0] === undefined ? undefined : this.#settle(sources[0]![0]!);
-      if (!sources.flat().some((write) => !write.isAnswered && write.mayArriveLate()))
-        this.#world.fail("half-a-transaction", `a read shows ${values[0]} and ${values[1]}`);
+      if (isJudged) this.#world.fail("half-a-transaction", `a read shows ${values[0]} and ${values[1]}`);
     };
   }
 

@@ -19,6 +19,7 @@ export function playPrimary(world: World, network: Network, machines: ReadonlyMa
   for (const fault of world.plan.faults) if (fault.kind === "failure") world.events.at(fault.atMs, () => failures.aim(fault));
   world.onStarted = (replica) => {
     watchConfirmations(world, replica);
+    copies.watch(replica);
     voters?.watch(replica);
     states?.watch(replica);
   };
@@ -32,7 +33,7 @@ export function playPrimary(world: World, network: Network, machines: ReadonlyMa
     if (kind === "primary-resigned" || kind === "voter-admitted" || kind === "voter-suspended" || kind === "voters-changed")
       world.coverage.count(kind);
     if (kind === "writes-discarded") world.coverage.count(kind);
-    if (kind === "voter-admitted") states?.onAdmitted();
+    if (kind === "voter-admitted") states?.onAdmitted(name);
     if (kind === "voters-changed") voters?.onListChanged();
   };
   return () => {

@@ -6,11 +6,12 @@ import type { LeaderState } from "../../cluster/primary/leader-state.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
+import { machineAt } from "../world/address-aliases.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { intercept } from "../intercept.ts";
 
-/** A confirmation from before the loss of a disk may be on its way for this long. */
+/** A confirmation may arrive this long after its sender's disk has lost the writes. */
 const IN_FLIGHT_MS = 30_000;
 
 /** A peer that has accepted a later claim confirms nothing, although the end of the lease would usually hide that. */
@@ -26,16 +27,49 @@ export function watchConfirmations(world: World, replica: Replica): void {
   });
 }
 
+/** The writes that one machine's disk has held lately. It may have confirmed them just before it lost them. */
+class RecentlyHeld {
+  /** The context of its last durable batch. */
+  last = new Context();
+  readonly #losses: { readonly atMs: number; readonly dots: Context }[] = [];
+
+  onDurable(context: Context, atMs: number): void {
+    if (!context.covers(this.last)) this.#losses.push({ atMs, dots: this.last.minus(context) });
+    this.last = context;
+  }
+
+  /** Those of `dots` that the disk has not lost since that time. */
+  notLost(dots: Context, sinceMs: number): Context {
+    return this.#losses.filter(({ atMs }) => atMs >= sinceMs).reduce((left, loss) => left.minus(loss.dots), dots);
+  }
+}
+
 export class SecondCopies {
   readonly #world: World;
   readonly #machines: readonly Machine[];
   readonly #shown = new WeakMap<LeaderState, Context>();
   /** What each machine had seen when it accepted a term, in the order of the terms. */
   readonly #accepted = new Map<Machine, { readonly term: number; readonly seen: Context }[]>();
+  readonly #recent: ReadonlyMap<string, RecentlyHeld>;
 
   constructor(world: World, machines: readonly Machine[]) {
     this.#world = world;
     this.#machines = machines;
+    this.#recent = new Map(machines.map(({ name }) => [name, new RecentlyHeld()]));
+  }
+
+  watch(replica: Replica): void {
+    const recent = this.#recent.get(machineAt(replica.self.address))!;
+    let writing = replica.store.context.clone();
+    recent.onDurable(writing, this.#world.events.nowMs);
+    intercept(replica, "endBatch", (endBatch) => {
+      writing = replica.store.context.clone();
+      return endBatch();
+    });
+    intercept(replica.primary!, "onDurable", (onDurable) => {
+      recent.onDurable(writing, this.#world.events.nowMs);
+      onDurable();
+    });
   }
 
   /** Call this when the machine has saved its member list, and with it its term. */
@@ -60,16 +94,20 @@ export class SecondCopies {
       const shown = this.#shown.get(leader) ?? new Context();
       this.#shown.set(leader, shown);
       for (const dot of dots) shown.add(dot);
-      const mayBeLost = this.#world.lastLossMs > beganMs - IN_FLIGHT_MS || this.#machines.some(({ disk }) => disk.damage.happened);
-      if (!hasSecondCopy || leader.isAlone || mayBeLost) return;
+      if (!hasSecondCopy || leader.isAlone) return;
       this.#world.coverage.count("second-copy-checked");
-      if (!this.#machines.some((other) => other !== primary && this.#held(other, leader.claim.term, shown)))
+      this.#world.shares.judges("no-second-copy", undefined);
+      if (!this.#machines.some((other) => other !== primary && this.#held(other, leader.claim.term, shown, beganMs - IN_FLIGHT_MS)))
         this.#world.fail("no-second-copy", `${primary.name} replies under term ${leader.claim.term} with what no follower holds`);
     };
   }
 
-  #held(machine: Machine, term: number, shown: Context): boolean {
+  #held(machine: Machine, term: number, shown: Context, sinceMs: number): boolean {
+    const recent = this.#recent.get(machine.name)!;
+    const owed = recent.notLost(shown, sinceMs);
     const later = this.#accepted.get(machine)?.find((accepted) => accepted.term > term);
-    return later === undefined ? machine.disk.knewAllUntilNow(shown) : later.seen.covers(shown);
+    if (later !== undefined) return later.seen.covers(owed);
+    // What a disk has lost while its node is down shows only at the next start.
+    return machine.disk.damaged ? recent.last.covers(owed) : machine.disk.knewAllUntilNow(owed);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Checks from the replies alone that they fit one serial order of whole transactions. A late merge is no excuse.
+ * Checks from the replies alone that they fit one serial order of whole transactions. Only the loss of a majority begins a new order.
  *
  * Each transaction changes some cells and puts its own number into the head, on condition that the head is as it has read it. So the
  * transactions form a tree, and the head names the state that a reply must show.
@@ -51,6 +51,12 @@ export class SerialOrder {
     const state = { head, cells, parent, depth: parent.depth + 1 };
     this.#byHead.set(head, state);
     return () => this.#show(state);
+  }
+
+  /** A merge has mixed several transactions. All later ones build on its result. */
+  continueFrom(head: string | undefined, cells: Cells): void {
+    this.#latest = { head, cells, parent: this.#latest, depth: this.#latest.depth + 1 };
+    this.#byHead.set(head, this.#latest);
   }
 
   #show(state: State): void {

@@ -44,9 +44,7 @@ export class VoterChecks {
     this.#isPromised = world.plan.primary!.voters![0]!.fromMs === 0;
     world.mayLoseData = (node) => this.#mayLoseData(node);
     world.mayDiscard = (dot) => world.ledger.find(dot)?.isInHistory === true && !this.#everShown.has(dot);
-    const { linkMs, diskMs } = world.plan.settings;
-    // A round trip of up to 800 ms leaves next to nothing of a lease.
-    if (linkMs <= 50 && diskMs <= 20) this.#checkService();
+    this.#checkService();
   }
 
   watch(replica: Replica): void {
@@ -60,7 +58,8 @@ export class VoterChecks {
 
   onReply(dots: readonly Dot[]): void {
     for (const dot of dots) this.#everShown.add(dot);
-    for (const dot of this.#isPromised ? dots : []) this.#shown.add(dot);
+    if (!this.#world.shares.judges("acknowledged-lost", this.#isPromised ? undefined : "history-pending")) return;
+    for (const dot of dots) this.#shown.add(dot);
   }
 
   onListChanged(): void {
@@ -80,7 +79,9 @@ export class VoterChecks {
       const whyUnfit = running!.readiness.completeness.causesOf("ready", "no")[0] ?? whyTorn(running!.node.replica.store);
       if (whyUnfit !== undefined) this.#world.fail("voter-missing", `${name}: ${whyUnfit}`);
       const isFit = ({ state, behind, isFull }: VoterStatus): boolean => state === "counts" && behind === undefined && isFull !== true;
-      const late = members.find((voter) => !isFit(voter) && !this.#isReplaced(voter.name));
+      // Of two machines under one name, one never counts. The other nodes must see the one that does.
+      const spare = this.#isReplaced(running!.node.replica.self.name) ? running!.node.replica.self.name : undefined;
+      const late = members.find((voter) => !isFit(voter) && voter.name !== spare);
       if (pending !== undefined || late !== undefined)
         this.#world.fail("voter-missing", `at ${name}: ${pending?.why ?? JSON.stringify(late)}`);
     }
@@ -97,7 +98,7 @@ export class VoterChecks {
   }
 
   #checkService(): void {
-    const { events, coverage } = this.#world;
+    const { events, coverage, shares } = this.#world;
     events.after(CHECK_EVERY_MS, () => this.#checkService());
     const running = this.#machines.filter(({ isAwake }) => isAwake).map((machine) => machine.running!.node);
     if (running.some(({ primary }) => primary!.whyCutOff !== undefined)) coverage.count("cut-off");
@@ -105,6 +106,7 @@ export class VoterChecks {
       ({ primary, replica }) => primary!.route === "here" && replica.primary!.election.serving!.commitPosition >= 0,
     );
     const majorities = this.#healthyMajorities();
+    if (majorities.length > 0) shares.judges("no-service", undefined);
     if (isServed && majorities.length === 1) coverage.count("majority-served");
     this.#unserved = new Map(majorities.map((names) => [names, (isServed ? undefined : this.#unserved.get(names)) ?? events.nowMs]));
     const limitMs = SERVICE_MS + SERVICE_SYNCS * (this.#world.plan.primary!.limits?.syncMs ?? 0);
@@ -135,11 +137,13 @@ export class VoterChecks {
 
   /** A majority must keep its data. A machine that has been replaced counts as a lost disk. */
   #mayLoseData(node: string): boolean {
-    const [first, ...later] = this.#world.plan.primary!.voters!;
-    if (later.length > 0 || first!.fromMs > 0) return false;
+    const { names, fromMs } = this.#world.plan.primary!.voters!.at(-1)!;
+    // A change of the list admits every voter anew, so disks are lost only after the last change.
+    const hasLastList = ({ voterRecord }: Machine): boolean =>
+      fromMs === 0 || (voterRecord?.list.hasOneHistory === true && voterRecord.list.seats.length === names.length);
     const isIntact = (machine: Machine): boolean =>
-      first!.names.includes(machine.name) && !this.#isReplaced(machine.name) && this.#counts(machine);
-    return 2 * this.#machines.filter((machine) => machine.name !== node && isIntact(machine)).length > first!.names.length;
+      names.includes(machine.name) && hasLastList(machine) && !this.#isReplaced(machine.name) && this.#counts(machine);
+    return 2 * this.#machines.filter((machine) => machine.name !== node && isIntact(machine)).length > names.length;
   }
 
   #isReplaced(name: string): boolean {

@@ -12,7 +12,7 @@ import type { Prng } from "../prng.ts";
 import type { Machine, RunningNode } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import type { Failures } from "./failures.ts";
-import { History } from "./history.ts";
+import { History, type PairWrite } from "./history.ts";
 import { atPrimary } from "./routing.ts";
 import type { SecondCopies } from "./second-copy.ts";
 import { CELLS, HEAD, SerialOrder } from "./serial-order.ts";
@@ -31,8 +31,6 @@ const PATIENCE_MS = 1_500;
 
 const LINGER_MS = 100;
 
-const EXPECTED: ReadonlySet<ErrorCode> = new Set(["elsewhere", "unknown-outcome", "storage-failed", "disk-full", "stopping", "damaged"]);
-
 /** A request that has run: the writes that its reply shows, and what the client does with that reply. */
 interface Result {
   readonly dots: readonly Dot[];
@@ -45,7 +43,7 @@ export interface WorkersDeps {
   readonly copies: SecondCopies;
   readonly failures: Pick<Failures, "onReply" | "onUnknownOutcome">;
   readonly voters: Pick<VoterChecks, "onReply"> | undefined;
-  readonly states: Pick<WholeStates, "isFounded"> | undefined;
+  readonly states: Pick<WholeStates, "isFounded" | "excuse" | "lateMerges"> | undefined;
 }
 
 export class Workers {
@@ -56,12 +54,14 @@ export class Workers {
   readonly #prng: Prng;
   readonly #durations: Prng;
   #written = 0;
+  /** The late merges from which the serial order has continued. */
+  #lateMerges = 0;
 
   constructor(deps: WorkersDeps) {
     const { world } = deps;
     this.#deps = deps;
     const { hasSingleFailures, voters } = world.plan.primary!;
-    this.#history = hasSingleFailures || voters?.[0]!.fromMs === 0 ? new History(world) : undefined;
+    this.#history = hasSingleFailures || voters !== undefined ? new History(world) : undefined;
     this.#order = new SerialOrder(world);
     this.#prng = world.prng.fork("workers");
     this.#durations = world.prng.fork("durations");
@@ -95,6 +95,7 @@ export class Workers {
     const primary = machine.running!.node.primary!;
     const { term } = primary.current!;
     const checkCopy = copies.begin(machine);
+    const expected = expectedErrorsOf(machine, world.events.nowMs);
     try {
       // As writes, because the gate would hide a read's unknown outcome from the checks.
       const { dots, onReply } = await runConfirmed(primary, true, () => this.#runAndLinger(machine));
@@ -105,7 +106,7 @@ export class Workers {
       failures.onReply(dots);
       voters?.onReply(dots);
     } catch (error) {
-      if (!(error instanceof ConcordError) || !EXPECTED.has(error.code))
+      if (!(error instanceof ConcordError) || !(expected.has(error.code) || expectedErrorsOf(machine, world.events.nowMs).has(error.code)))
         world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
       else if (error.code === "unknown-outcome") failures.onUnknownOutcome(machine, term);
     }
@@ -142,14 +143,14 @@ export class Workers {
       case "delete":
         return this.#writePair(machine, undefined);
       case "read": {
-        const check = this.#history?.beginRead();
+        const check = this.#historyFor("stale-read")?.beginRead();
         const values = PAIR.map((key) => textOf(machine, key));
         return { dots: PAIR.flatMap((key) => dotsAt(machine, key)), onReply: () => check?.(values) };
       }
       case "increment":
         return this.#increment(machine);
       case "count": {
-        const check = this.#history?.beginNumber(false);
+        const check = this.#historyFor("number-went-back")?.beginNumber(false);
         const number = Number(textOf(machine, NUMBER) ?? 0);
         return { dots: dotsAt(machine, NUMBER), onReply: () => check?.(number) };
       }
@@ -160,8 +161,23 @@ export class Workers {
     }
   }
 
+  /** Undefined if the check does not judge a request that begins now. */
+  #historyFor(check: string): History | undefined {
+    if (this.#history === undefined) return undefined;
+    return this.#deps.world.shares.judges(check, this.#isConverting ? "history-pending" : undefined) ? this.#history : undefined;
+  }
+
+  /** The cluster has begun without voters, so there may have been two primaries. */
+  get #isConverting(): boolean {
+    const { world, states } = this.#deps;
+    return states?.isFounded === false && world.plan.primary!.voters![0]!.fromMs > 0;
+  }
+
   #readCells(machine: Machine): Result {
     const cells = CELLS.map((key) => textOf(machine, key));
+    const { lateMerges } = this.#deps.states!;
+    if (lateMerges > this.#lateMerges) this.#order.continueFrom(textOf(machine, HEAD), cells);
+    this.#lateMerges = lateMerges;
     const onReply = this.#order.beginRead(textOf(machine, HEAD), cells);
     return { dots: [HEAD, ...CELLS].flatMap((key) => dotsAt(machine, key)), onReply };
   }
@@ -191,23 +207,40 @@ export class Workers {
 
   async #writePair(machine: Machine, text: string | undefined): Promise<Result> {
     const records: WriteRecord[] = [];
-    // After several faults, a repair that has brought half of it may not go on.
-    const { hasSingleFailures } = this.#deps.world.plan.primary!;
-    const isOnItsWay = () => machine.isAwake && records.some(({ dot }) => machine.disk.knows(dot));
-    const isStrict = this.#deps.states?.isFounded === true;
-    const mayArriveLate = () => !isStrict && (!hasSingleFailures || isOnItsWay());
-    const acknowledge = this.#history?.beginWrite(text, mayArriveLate);
+    const acknowledge = this.#history?.beginWrite(text, this.#whyInPart(machine, records));
+    // A write from before a conversion may lose to an earlier one, so it stays as if it had no answer.
+    const isPromised = !this.#isConverting;
     const operations = PAIR.map((key) => ({ key, value: text === undefined ? undefined : Buffer.from(text) }));
     await write(machine, operations, records);
-    return { dots: records.map(({ dot }) => dot), onReply: () => acknowledge?.() };
+    return { dots: records.map(({ dot }) => dot), onReply: () => (isPromised ? acknowledge?.() : undefined) };
+  }
+
+  /** Call this when the write begins. */
+  #whyInPart(machine: Machine, records: readonly WriteRecord[]): PairWrite["whyInPart"] {
+    const { states } = this.#deps;
+    // After a single failure, the repair from the old primary brings the rest.
+    const isOnItsWay = (): boolean => machine.isAwake && records.some(({ dot }) => machine.disk.knows(dot));
+    if (states === undefined) return () => (isOnItsWay() ? "unanswered-merges" : undefined);
+    const { excuse, lateMerges } = states;
+    return () => excuse ?? (states.lateMerges > lateMerges ? "majority-lost" : undefined);
   }
 
   async #increment(machine: Machine): Promise<Result> {
     const records: WriteRecord[] = [];
-    const check = this.#history?.beginNumber(true);
+    const check = this.#historyFor("number-went-back")?.beginNumber(true);
     const { values } = await write(machine, [{ key: NUMBER, value: undefined, increment: 1 }], records);
     return { dots: records.map(({ dot }) => dot), onReply: () => check?.(Number(Buffer.from(values![0]!.value).toString())) };
   }
+}
+
+/** The errors that this node has a reason for now. `Failures` judges the unknown outcomes. */
+function expectedErrorsOf({ disk, running }: Machine, nowMs: number): Set<ErrorCode> {
+  const codes = new Set<ErrorCode>(["elsewhere", "unknown-outcome", "stopping"]);
+  if (disk.state !== "well" || disk.error !== undefined) codes.add("storage-failed").add("disk-full");
+  if (disk.isOverSize || nowMs < disk.fullUntilMs || running?.node.primary!.status().voters?.members.some(({ isFull }) => isFull) === true)
+    codes.add("disk-full");
+  if (disk.damage.size > 0 || [...PAIR, NUMBER, HEAD, ...CELLS].some((key) => disk.isMarked(key))) codes.add("damaged");
+  return codes;
 }
 
 /** `demand`: what the operation with a condition requires. */
