@@ -333,9 +333,10 @@ export class Election {
     const start = isContested || this.#handover !== undefined ? undefined : duties?.historyStart.review(view);
     if (start === "holding") return;
     if (start === "begun") return this.#becomeCandidate("election", view);
-    if (!hasRival) duties?.admissions.review(peers, nowMs);
+    const awaitsList = !hasRival && duties?.admissions.review(peers, nowMs) === true;
+    if (awaitsList) this.#deps.copy.pusher.hurry(peers.length, now);
     const successor = this.#successor(state, view);
-    state.isHolding = successor !== undefined || leader.outbidMs !== undefined;
+    state.isHolding = successor !== undefined || leader.outbidMs !== undefined || awaitsList;
     if (leader.outbidMs !== undefined) this.#renew(state, leader.outbidMs, view);
     else if (successor !== undefined) this.#transferTo(successor, state, view);
   }

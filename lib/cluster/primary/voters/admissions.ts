@@ -30,11 +30,15 @@ export class Admissions {
     this.#pusher = pusher;
   }
 
-  review(peers: readonly ElectionPeer[], nowMs: number): void {
+  /** Returns true if a new list waits for followers that lag. New requests must then wait too, or those might never catch up. */
+  review(peers: readonly ElectionPeer[], nowMs: number): boolean {
     const followers = peers.filter(isVoting).filter((peer) => this.#leader.isFollowing(peer, nowMs));
-    if (this.#voters.isPending && this.areVotersReady(peers, nowMs)) this.#changeList(nowMs);
+    const isDue = this.#voters.isPending && this.areVotersReady(peers, nowMs);
+    const isLagging = isDue && !this.#keepsWrites(followers, nowMs);
+    if (isDue && !isLagging) this.#changeList(nowMs);
     this.released = followers.flatMap((peer) => (this.#release(peer, followers) ? peer.state.instance : []));
     this.granted = this.#voters.isInEffect ? this.#voters.names.flatMap((name) => this.#admit(name, followers, nowMs) ?? []) : [];
+    return isLagging;
   }
 
   /**
@@ -48,6 +52,17 @@ export class Admissions {
     const ready = peers.filter(isVoting).filter((peer) => isListed(peer) && this.#leader.confirmedBy(peer, nowMs) >= 0);
     if (!voters.wanted.every((name) => name === own || ready.some(({ voter }) => voter.name === name))) return false;
     return !voters.isInEffect || voters.isQuorum(ready, voters.wanted.includes(own));
+  }
+
+  /**
+   * Whether the voters that stay hold each acknowledged write on a quorum of the list in effect. If five voters become a, b and c, a write
+   * that a, d and e have confirmed would otherwise be on one voter's disk.
+   */
+  #keepsWrites(followers: readonly Voting[], nowMs: number): boolean {
+    const voters = this.#voters;
+    const staying = followers.filter(({ voter }) => voters.wanted.includes(voter.name));
+    const current = staying.filter((peer) => this.#leader.confirmedBy(peer, nowMs) >= this.#leader.commitPosition);
+    return !voters.isInEffect || voters.isQuorum(current, voters.wanted.includes(this.#self.name));
   }
 
   #changeList(nowMs: number): void {
