@@ -3,7 +3,7 @@
  *
  *   two-times     once the faults are over, all nodes have one time
  *   time-wrong    after the operator has corrected all clocks, that time is right and confirmed
- *   time-late     if the wrong time was under an hour old, that takes less than the ten minutes of an older one
+ *   time-late     if the wrong time was confirmed within the last hour, that takes less than ten minutes
  *   lock-ended    a lock lasts for its TTL in true time, but for the cases that the manual admits
  *   fence-fell    on a single node and with voters, each owner of a lock gets a greater fencing number
  *   held-unseen   a node that keeps expired values reports how far its removal lags
@@ -64,7 +64,9 @@ function awaitCorrection(world: World, machines: readonly Machine[]): void {
   const { events, plan } = world;
   const processes = machines.map(({ running }) => running);
   const hasRestarted = () => machines.some(({ running }, at) => running === undefined || running !== processes[at]);
-  const isYoung = processes.every((running) => running !== undefined && running.clock.time.report(events.trueMs).ageMs < YOUNG_MS);
+  const isYoung = processes.every(
+    (running) => running?.clock.time.isGuessed === false && running.clock.time.report(events.trueMs).ageMs < YOUNG_MS,
+  );
   const leapAfter = (afterMs: number) => events.after(afterMs, () => events.leap(SHORT_LEAP_MS));
   [1_000, 6_000, 11_000, 16_000].forEach(leapAfter);
   events.after(10_999, () => {
