@@ -18,7 +18,7 @@ import { MAIN } from "../support/launch.ts";
 import { freePort } from "../support/ports.ts";
 import { allUp, createProcessCluster, pairs, primaryOf, sameHash, type ClusterOptions } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
-import { createMachines, savedTimeOf } from "../support/reboots.ts";
+import { clockOf, createMachines, savedTimeOf } from "../support/reboots.ts";
 import { certificatesFor } from "../support/secrets.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -156,6 +156,38 @@ test.serial("two nodes boot at the time of their shutdown, and follow NTP when i
   await Promise.all(nodes.map((node) => setClock(node, 0)));
   await passUntil("the right time", nodes, () => haveError(0));
 });
+
+for (const flags of [[], ["--voters=node1,node2,node3"]])
+  test.serial(`NTP corrects a boot two hours behind, and later ${flags.length > 0 ? "locks of voters" : "sessions"} last`, async (t) => {
+    const { nodes, setClock, cutPower, leap, errorsOf, untilError } = await startOldCluster(t, { count: 3, flags });
+    const [first, second] = nodes as Pair;
+    const pass = async (minutes: number) => {
+      await leap(minutes * MINUTE_MS);
+      await untilError(0);
+      if (flags.length > 0) await primaryOf(nodes);
+    };
+    const knowsOfRightClocks = async (node: NodeProcess) => {
+      const [clock, [errorMinutes]] = await Promise.all([clockOf(node), errorsOf([node])]);
+      const aheadMs = [clock.aheadMs, ...Object.values(clock.peersAheadMs)];
+      return aheadMs.length === nodes.length && aheadMs.every((ms) => Math.abs(ms + errorMinutes! * MINUTE_MS) < HOUR_MS);
+    };
+    await cutPower(nodes, 8 * HOUR_MS, [-2 * HOUR_MS, -2 * HOUR_MS, -2 * HOUR_MS]);
+    await untilError(-120);
+    for (const node of nodes) await waitFor("a confirmed time", async () => !(await clockOf(node)).isGuessed, { nodes });
+    await leap(30_000);
+    await Promise.all(nodes.map((node) => setClock(node, 0)));
+    for (const node of nodes) await waitFor("news of the clocks", () => knowsOfRightClocks(node), { nodes });
+    await pass(5);
+    t.is((await putMany(first, 100, 3_600)).status, 200);
+    if (flags.length > 0) t.is((await lock(first, "first", 1_800)).status, 200);
+    await sameHash(nodes);
+    await pass(6);
+    for (const { url } of nodes) {
+      const replies = await Promise.all(pairs("key", 100).map(({ key }) => send(url, "GET", `/v1/kv/${key}`)));
+      t.is(replies.filter((reply) => reply.status === 200).length, 100);
+    }
+    if (flags.length > 0) t.is((await lock(second, "second")).status, 412);
+  });
 
 test.serial("the fencing numbers of a single node rise after its clock has been corrected backwards", async (t) => {
   const { nodes, setClock, cutPower, untilError } = await startOldCluster(t, { count: 1 });

@@ -1,6 +1,7 @@
 /** Machines that reboot with clocks of their own, on which hours pass at once. The real machine's clock is not changed. */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import type { ClockView } from "../../lib/core/interface/status.ts";
 import { TRUST, type SavedTime } from "../../lib/core/time/time-report.ts";
 import { TIME_FILE } from "../../lib/server/node-time.ts";
 import { createSetClock, type SetClock } from "../torture/clock-wrap.ts";
@@ -14,6 +15,11 @@ const OTHER_BOOT = "another";
 
 export async function savedTimeOf({ options }: NodeProcess): Promise<SavedTime> {
   return JSON.parse(await readFile(join(options.folder!, TIME_FILE), "utf8")) as SavedTime;
+}
+
+/** Just after a leap a node closes its idle connections. A voter takes the leap for a freeze, and closes all. */
+export function clockOf(node: NodeProcess): Promise<ClockView> {
+  return waitFor(`the time of ${node.name}`, async () => (await node.status())?.clock, { nodes: [node] });
 }
 
 /** The node must be stopped. */
@@ -57,6 +63,6 @@ export async function createMachines(t: Teardown) {
     },
     /** Each node's cluster time minus the true time, in whole minutes. */
     errorsOf: (nodes: readonly NodeProcess[]): Promise<number[]> =>
-      Promise.all(nodes.map(async ({ client }) => Math.round(((await client.status()).clock!.nowMs - Date.now() - leaptMs) / 60_000) + 0)),
+      Promise.all(nodes.map(async (node) => Math.round(((await clockOf(node)).nowMs - Date.now() - leaptMs) / 60_000) + 0)),
   };
 }
