@@ -21,7 +21,14 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "this.#setEpoch(name, epoch);\n    return epoch;",
     "if (epoch === 1) this.#setEpoch(name, 1);\n    return 1;",
   ],
-  ["a vote outlasts its disk", "a-vote-of-a-lost-disk-is-void", "voters/voters", " && this.agrees(voter.list, voter.name)", ""],
+  [
+    "a vote outlasts its disk",
+    "a-vote-of-a-lost-disk-is-void",
+    "election",
+    "voters.merge(theirs,",
+    'if (this.#role.is !== "candidate") voters.merge(theirs,',
+  ],
+  ["an old epoch confirms", "an-old-epoch-confirms-nothing", "voters/voters", " && this.agrees(voter.list, voter.name)", ""],
   [
     "a vote is announced before it is synced",
     "a-vote-is-synced-first",
@@ -122,6 +129,13 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ["a full majority stops no write", "no-write-begins-without-confirmations", "primary-mode", "addedBytes > 0", "false"],
   [
     "a list need not keep a majority",
+    "a-list-must-keep-a-majority",
+    "voters/admissions",
+    "if (isDue && !isLagging)",
+    "if (this.#voters.isPending && followers.filter((peer) => this.#voters.hasSameList(peer)).length === 2)",
+  ],
+  [
+    "a list without a majority holds requests",
     "a-list-must-keep-a-majority",
     "voters/admissions",
     "!voters.isInEffect || voters.isQuorum(ready, voters.wanted.includes(own))",
