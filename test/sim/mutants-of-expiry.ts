@@ -45,4 +45,10 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     find: "return after.length > 0 ? [] : expiredCopies(",
     replace: "return after.length >= 0 ? [] : expiredCopies(",
   },
+  {
+    name: "a sibling that stays counts as the replacement of an expired value",
+    file: "lib/core/store/live-set.ts",
+    find: "if (!by.some(wasHere)) return by;",
+    replace: "if (by.length > 0) return by;",
+  },
 ];

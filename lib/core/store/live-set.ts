@@ -4,7 +4,7 @@ import { shareOf, type StoreBudget } from "./budget.ts";
 import type { DotListener, SiblingListener } from "./change.ts";
 import { decodeSiblings, encodeSiblings, NO_RECORD } from "../data/codec.ts";
 import type { Hash128 } from "../data/digest.ts";
-import { includesDot, type Dot } from "../data/dot.ts";
+import { sameDot, type Dot } from "../data/dot.ts";
 import { holds, type Sibling, type Siblings } from "../data/entry.ts";
 import { DueSiblings, storedSweepAt, sweepAt } from "./expiry.ts";
 import { entryAt, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
@@ -124,11 +124,13 @@ export class LiveSet {
   }
 }
 
-/** The dots to record as the cause of a removal. A peer's entry also lists the replaced dots; they are used only if it has no others. */
+/**
+ * The dots to record as the cause of a removal. A peer's entry also lists the replaced dots; they are used only if it has no others. It
+ * lists the siblings that stay too. Those are never the cause, or an expiry beside them would look like a replacement (touches.ts).
+ */
 function reasonsIn(by: readonly Dot[], before: Siblings, after: Siblings): readonly Dot[] {
-  // A local write lists only its own dot.
-  if (by.length === 1) return by;
-  const gone = before.filter((sibling) => !holds(after, sibling)).map(({ dot }) => dot);
-  const reasons = by.filter((dot) => !includesDot(gone, dot));
-  return reasons.length === 0 ? by : reasons;
+  const wasHere = (dot: Dot): boolean => before.some((sibling) => sameDot(sibling.dot, dot));
+  if (!by.some(wasHere)) return by;
+  const reasons = by.filter((dot) => !wasHere(dot));
+  return reasons.length > 0 ? reasons : by.filter((dot) => !after.some((sibling) => sameDot(sibling.dot, dot)));
 }

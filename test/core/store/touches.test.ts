@@ -318,6 +318,23 @@ test("a deletion at a node that the value has not reached holds against a touch"
   t.deepEqual([nodes.shown(0), nodes.shown(1)], [undefined, undefined]);
 });
 
+test("an older sibling that outlasts an expired value has not replaced it, so an extension stays", async (t) => {
+  const nodes = await Placement.create(3, "latest");
+  nodes.put(0, "older");
+  nodes.nowMs += 10;
+  nodes.put(1, "session", { expiresAtMs: nodes.nowMs + 30_000 });
+  nodes.push(1, 2);
+  nodes.push(1, 0);
+  nodes.push(0, 1);
+  const expiresAtMs = nodes.nowMs + 900_000;
+  nodes.apply(2, { write: undefined, touch: { expiresAtMs } });
+  nodes.nowMs += 45_000;
+  nodes.sweep(1);
+  nodes.push(1, 0);
+  nodes.converge();
+  for (const at of [0, 1, 2]) t.deepEqual(nodes.shown(at), { value: "session", expiresAtMs });
+});
+
 test("a deletion whose token has seen the first TTL holds, although its node has not", async (t) => {
   const nodes = await Placement.create(2, "latest");
   const setTtl = (ttlMs: number) => nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
