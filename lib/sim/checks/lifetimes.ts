@@ -33,6 +33,9 @@ interface WorldView {
 const ERROR_MS = 1_500;
 const ERROR_SHARE = 0.02;
 
+/** Faults that delay a message or its receiver. The time that it brings can then be wrong by half the delay. */
+const SLOW = new Set(["delay", "reorder", "pause", "slow-disk"]);
+
 interface Lifetime {
   /** In true time. */
   readonly setMs: number;
@@ -81,7 +84,7 @@ export class Lifetimes {
     // The first nodes to become sure have adopted the guess of one of them.
     const isFirst = isNewlySure && !peers.some((peer) => this.#sure.has(peer));
     if (isFirst && [node, ...peers].some((one) => this.#lost.has(one))) this.#mislead("time-guessed");
-    this.#followClocks(node, peers);
+    if (!isGuessing) this.#followClocks(node, peers);
     // A node that is still guessing may have adopted a wrong guess.
     if (isGuessing && peers.some((peer) => this.#lost.has(peer))) this.#lost.add(node);
     // A node that is still guessing has learned nothing from its peers.
@@ -137,7 +140,9 @@ export class Lifetimes {
   }
 
   #delayOf(node: string): Excuse | undefined {
-    return this.#clocks.get(node)!.uncertaintyMs > AGREE_MS ? "time-delayed" : undefined;
+    const { plan, events } = this.#world;
+    if (this.#clocks.get(node)!.uncertaintyMs <= AGREE_MS) return undefined;
+    return plan.faults.some(({ kind, atMs }) => SLOW.has(kind) && atMs <= events.nowMs) ? "time-delayed" : undefined;
   }
 
   #mislead(excuse: Excuse): void {
@@ -179,7 +184,8 @@ export function checkSwept(world: WorldView, machines: readonly Sweeper[]): void
   for (const { name, stores, running } of machines) {
     const { clock } = running!;
     const { wallMs, monotonicMs } = clock.now();
-    const waits = (mayGuess && clock.time.isGuessed) || monotonicMs - Math.max(clock.steppedMs, clock.confirmedMs) < SWEPT_WITHIN_MS;
+    const isRecent = (atMs: number): boolean => monotonicMs - atMs < SWEPT_WITHIN_MS;
+    const waits = isRecent(clock.steppedMs) || (mayGuess && (clock.time.isGuessed || isRecent(clock.confirmedMs)));
     if (!world.shares.judges("expired-kept", waits ? "removal-waits" : undefined)) continue;
     const [due] = stores.flatMap(({ reader }) => reader.range(EXPIRY, expiryAfter(wallMs - SWEPT_WITHIN_MS), 1).rows);
     if (due !== undefined) world.fail("expired-kept", `${name} still holds ${keyFromBytes(keyOfRow(due.value))}, which expired long ago`);
