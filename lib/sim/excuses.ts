@@ -7,6 +7,15 @@
 export const EXCUSES = {
   // Disks
   "only-copy-lost": "If only one disk holds a write, losing that disk loses the write.",
+  "copy-lost": "A disk that loses a write stops being a copy of it, also if a quorum, a new node or `may-stop` has counted on it.",
+  "copy-moved": "While a ring moves a partition, quorums and the order of writes may not hold for it.",
+
+  // Touches
+  "deadline-passed": "It returns if the old deadline had passed at A.",
+  "ending-forgotten":
+    "It can also return if A has deleted thousands of other such keys, no longer holds the key, or has lost it to damage.",
+  "first-ttl-unseen": "An extension is lost if a first TTL that it had not seen runs out elsewhere.",
+  "later-value": "It is also lost if the old deadline passes at a node that has had a later value of the key.",
 
   // Time
   "time-guessed": "A TTL or a lock can end early or late if it runs while a node guesses the time after a reboot.",

@@ -40,6 +40,7 @@ async function createFixture(world = new World(generatePlan(1), false), name = "
   const { store } = await openStore(storage, options);
   const clock = new MachineClock(world.events).startTime(true);
   clock.now();
+  world.lifetimes.watch(name, clock);
   const view: StoreObserver = new StoreObserver(world, name, clock, store);
   const fixture: Fixture = {
     ...{ world, disk, storage, store, view },

@@ -8,7 +8,6 @@ import { sharedRows } from "../world/disk.ts";
 import type { Machine } from "../world/machine.ts";
 import { isOfCollection } from "./collections.ts";
 import { read } from "./reading.ts";
-import { checkTouches } from "./touches.ts";
 import type { World } from "../world/world.ts";
 
 /** Whether all nodes are running, have no pending writes, and report the same summary. */
@@ -27,7 +26,7 @@ export function checkHolders(world: World, groups: readonly (readonly Machine[])
   for (const [partition, holders] of groups.entries()) checkBytes(world, holders, world.plan.ring === undefined ? "" : prefixOf(partition));
   const holdersOf = (key: EntryKey) => groups[partitionOf(key)]!;
   checkLedger(world, (key) => holdersOf(key)[0]!);
-  checkTouches(world, holdersOf);
+  world.touches.checkEnd(holdersOf);
   world.merging.checkEnd(world, (key) => holdersOf(keyToBytes(key)).map((machine) => textAt(machine, key)));
   const keys = new Set(world.ledger.records.flatMap(({ key }) => (isOfCollection(key) ? [] : keyFromBytes(key))));
   for (const machine of new Set(groups.flat())) {
@@ -60,7 +59,7 @@ function checkLedger(world: World, holderOf: (key: EntryKey) => Machine): void {
     const live = disk.isLive(dot);
     if (state !== "durable" && (live || disk.knows(dot)))
       fail("left-before-durable", `${name}, was never durable but has reached all nodes`);
-    if (uncertain || state !== "durable") continue;
+    if (state !== "durable" || !world.shares.judges("write-lost", uncertain ? "only-copy-lost" : undefined)) continue;
     if (fate === "live" && !live) fail("write-lost", `${name}, is missing, but no write replaced or deleted it`);
     if (fate === "gone" && live) fail("deleted-returned", `${name}, was replaced or deleted but is still live`);
     if (fate !== "unknown" && !disk.knows(dot)) fail("write-forgotten", `${name}, is missing from the context`);

@@ -1,6 +1,6 @@
 /**
  * Checks that a new node that has once met a filled peer with data is not ready, and allows no backup, until it has that data. This holds
- * across restarts and the peer's death, and for a node that has only heard of the peer. Waived after a loss, or if the peer is forgotten.
+ * across restarts and the peer's death, and for a node that has only heard of the peer. It owes nothing to a peer that has left or was forgotten.
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
@@ -26,8 +26,7 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
   const sinceMs = world.events.nowMs;
   const filledAtStart = filledDisks();
   const records = ledger.records.filter(({ dot }) => filledAtStart.length > 0 && filledAtStart.every((other) => other.isLive(dot)));
-  const isOpen = (debt: Debt | undefined): boolean =>
-    debt !== undefined && world.lastLossMs <= debt.sinceMs && !world.moves.mayGo.has(debt.source);
+  const isOpen = (debt: Debt | undefined): boolean => debt !== undefined && !world.moves.mayGo.has(debt.source);
   return {
     /** Call this before the node itself sees the event. */
     onEvent(event: ReplicaEvent): void {
@@ -45,11 +44,16 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
       if (debt === undefined || !isOpen(debt)) return;
       // Any filled peer will do, and two founders may have become filled meanwhile.
       const filled = filledDisks();
-      const owed = debt.records.filter(
-        ({ dot, fate, uncertain }) => fate === "live" && !uncertain && !world.mayDiscard(dot) && filled.every((one) => one.knows(dot)),
-      );
+      const held = debt.records.filter(({ dot }) => filled.every((one) => one.hasKnown(dot)));
+      const owed = held.filter((record) => isStillOwed(world, record, debt.sinceMs + 1));
       const lacking = owed.find(({ dot }) => !replica.store.context.has(dot));
       if (lacking !== undefined) world.fail("ready-too-soon", `${name} is filled without ${ledger.label(lacking.dot)} of ${lacking.key}`);
     },
   };
+}
+
+/** Whether a node that began to copy at that time must have the value now, if its source had it. */
+export function isStillOwed({ shares, losses, mayDiscard }: World, { dot, key, fate, uncertain }: WriteRecord, sinceMs: number): boolean {
+  if (fate !== "live" || mayDiscard(dot)) return false;
+  return shares.judges("ready-too-soon", uncertain ? "only-copy-lost" : losses.excuseFor(key, sinceMs));
 }

@@ -6,16 +6,18 @@
  *   left       without the leaver's disk, the remaining disks decide the fate of every write as they did with it
  *   proof      a node leaves only after a receipt for its current freeze was sent
  *
- * `receipt` and `left` are waived if a disk lost something after the freeze: no protocol can help a holder that is wiped after its receipt.
+ * `receipt` and `left` excuse the keys that a disk has lost since the freeze: no protocol can help a holder that is wiped after its receipt.
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
-import type { Context } from "../../core/data/context.ts";
+import { Context } from "../../core/data/context.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { Coverage } from "../coverage.ts";
 import type { Events } from "../events.ts";
 import type { Disk } from "../world/disk.ts";
 import { fateOf, type Ledger } from "./ledger.ts";
 import { intercept } from "../intercept.ts";
+import type { Shares } from "../shares.ts";
+import type { Losses } from "../world/losses.ts";
 
 /** The part of the world that these checks need. */
 export interface WorldView {
@@ -23,7 +25,9 @@ export interface WorldView {
   readonly coverage: Coverage;
   readonly ledger: Ledger;
   readonly disks: ReadonlyMap<string, Disk>;
-  readonly lastLossMs: number;
+  readonly ids: ReadonlyMap<string, ReadonlySet<string>>;
+  readonly losses: Losses;
+  readonly shares: Shares;
   fail(check: string, detail: string): void;
   recomputeFates(): void;
 }
@@ -65,12 +69,11 @@ export class Leaves {
   }
 
   onSend(holder: string, message: Message): void {
-    const { disks, lastLossMs } = this.#world;
     for (const mark of receiptsIn(message)) {
       const frozen = this.#byMark.get(mark)!;
       frozen.hasReceipt = true;
       const { node, atMs, context } = frozen;
-      if (lastLossMs >= atMs || disks.get(holder)!.knewAllUntilNow(context)) continue;
+      if (this.#world.disks.get(holder)!.knewAllUntilNow(withoutLost(this.#world, "receipt-unfounded", context, atMs))) continue;
       this.#world.fail("receipt-unfounded", `${holder} sends a receipt for the data of ${node}, and does not hold all of it durably`);
     }
   }
@@ -80,14 +83,15 @@ export class Leaves {
     const world = this.#world;
     const disk = world.disks.get(node)!;
     const { atMs, hasReceipt } = this.#byNode.get(node) ?? RING_NODE;
-    const isWaived = world.lastLossMs >= atMs;
     this.#left.add(node);
     if (disk.hasCopies) world.fail("left-with-copies", `${node} has left, and still has a copy of a partition`);
-    if (!isWaived) this.#checkLeft(node);
+    const hasExcused = this.#checkLeft(node, atMs);
     if (!hasReceipt) world.fail("left-without-receipt", `${node} has left, and no receipt for this freeze was ever sent`);
     world.coverage.count(isForGood ? "leave-for-good" : "leave-and-return");
     disk.isRetired = isForGood;
-    if (isWaived && isForGood) world.recomputeFates();
+    if (!hasExcused || !isForGood) return;
+    disk.retire();
+    world.recomputeFates();
   }
 
   #checkFrozen(node: string, mark: string, context: Context): void {
@@ -100,17 +104,26 @@ export class Leaves {
     } else if (!frozen.context.covers(context)) this.#world.fail("changed-while-frozen", `${node} accepted a write after its freeze`);
   }
 
-  #checkLeft(node: string): void {
-    const { disks, ledger } = this.#world;
+  /** Returns whether it has excused a write. */
+  #checkLeft(node: string, frozenMs: number): boolean {
+    const { disks, ledger, losses, shares } = this.#world;
     const remaining = [...disks].flatMap(([name, disk]) => (this.#left.has(name) ? [] : disk));
-    for (const record of ledger.records) {
+    const judged = ledger.records.filter(({ key }) => shares.judges("lost-by-leave", losses.excuseFor(key, frozenMs)));
+    for (const record of judged) {
       const before = fateOf(record, [...remaining, disks.get(node)!]);
       const after = fateOf(record, remaining);
       if (before === after) continue;
       const what = `${ledger.label(record.dot)} of ${record.key} was ${before}, and is ${after} now that ${node} has left`;
-      return this.#world.fail(after === "live" ? "revived-by-leave" : "lost-by-leave", what);
+      this.#world.fail(after === "live" ? "revived-by-leave" : "lost-by-leave", what);
     }
+    return judged.length < ledger.records.length;
   }
+}
+
+/** The dots that a check must judge: all but those of the keys that a disk has lost since that time. */
+export function withoutLost({ ledger, losses, shares }: WorldView, check: string, dots: Context, sinceMs: number): Context {
+  const excused = ledger.records.filter(({ dot, key }) => dots.has(dot) && !shares.judges(check, losses.excuseFor(key, sinceMs)));
+  return dots.minus(Context.of(excused.map(({ dot }) => dot)));
 }
 
 function receiptsIn({ extras }: Message): readonly string[] {

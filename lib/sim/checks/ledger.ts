@@ -32,8 +32,6 @@ export interface WriteRecord {
   /** Data loss changed the fate, and frames in flight may change it back. */
   uncertain: boolean;
   acknowledged: boolean;
-  /** Another node has received this deletion together with the dots that it removes, as a push brings it. */
-  wasPushed?: true;
 }
 
 /** What one disk holds. */
@@ -46,6 +44,7 @@ export class Ledger {
   readonly records: WriteRecord[] = [];
   readonly #byId = new Map<DotKey, WriteRecord>();
   readonly #superseders = new Map<DotKey, WriteRecord[]>();
+  readonly #lostKeys = new Set<EntryKey>();
   readonly #labels = new Map<Incarnation, string>();
   readonly #labelsOfNode = new Map<string, number>();
 
@@ -101,6 +100,7 @@ export class Ledger {
       if (fate === "live" && record.fate === "gone") returned.push(record);
       record.fate = fate;
       record.uncertain = true;
+      this.#lostKeys.add(record.key);
     }
     return { lost, returned };
   }
@@ -110,6 +110,11 @@ export class Ledger {
     const durable = this.records.filter(({ state }) => state === "durable");
     for (const record of durable) if (!holding.knows(record.dot) && mayDiscard(record.dot)) record.state = "discarded";
     for (const record of durable) record.fate = record.sibling === undefined || this.isSuperseded(record.dot, undefined) ? "gone" : "live";
+  }
+
+  /** Whether a loss has taken the only copy of a write or deletion of this key. */
+  hasLost(key: EntryKey): boolean {
+    return this.#lostKeys.has(key);
   }
 
   /** `n2.3:17`: the seventeenth write of the third incarnation of n2. */

@@ -1,5 +1,5 @@
 /**
- * Asks nodes whether they may stop, and checks each yes. The checks are waived if a disk has lost something meanwhile.
+ * Asks nodes whether they may stop, and checks each yes. A key is excused if a disk has lost it meanwhile.
  *
  *   only-copy    other disks hold what this one held when it was asked
  *   unfit-copy   its own writes are on a node that has a disk, has space, and stays
@@ -43,7 +43,7 @@ class Operator {
   }
 
   #ask(): void {
-    const { events, plan, ledger, coverage } = this.#world;
+    const { events, plan, ledger, coverage, losses, shares } = this.#world;
     const { running, isAwake, disk, name } = this.#machine;
     // The failures of a primary fill disks themselves.
     if (plan.primary === undefined && this.#prng.chance(0.15)) disk.fullUntilMs = events.nowMs + 10_000;
@@ -62,7 +62,8 @@ class Operator {
       this.#world.log(() => `${name} ${stops ? "may lose its folder" : "may stop"}: ${reasons.join("; ") || "yes"}`);
       coverage.count(reasons.length === 0 ? "may-stop-yes" : "may-stop-no");
       const fit = this.#others.filter((_, at) => !stayedUnfit[at]!()).map((other) => other.disk);
-      if (reasons.length === 0 && this.#world.lastLossMs < askedMs) this.#checkYes(records, deleted, fit);
+      const judged = (some: readonly WriteRecord[]) => some.filter(({ key }) => shares.judges("only-copy", losses.excuseFor(key, askedMs)));
+      if (reasons.length === 0) this.#checkYes(judged(records), judged(deleted), fit);
       rehearsals.delete(running);
       running.node.replica.isStopping = false;
       this.askLater();
@@ -95,7 +96,6 @@ class Operator {
 
   #checkYes(records: readonly WriteRecord[], deleted: readonly WriteRecord[], fit: readonly Disk[]): void {
     const { name, disk } = this.#machine;
-    if (this.#others.some((other) => other.disk.damaged)) return;
     const all = this.#others.map((other) => other.disk);
     // A voter's rewind may have brought a value back here too, or have forgotten its dot in order to fetch it again.
     const isRewound = ({ dot }: WriteRecord): boolean =>

@@ -7,16 +7,18 @@
  *   a reset     the counter shows a value that was set and not overwritten, plus the increments which that write had not seen
  *   a TTL       no increment removes a counter's TTL
  *
- * The summing of shares is deliberately implemented again here, independently of the code under test. The final checks are skipped if a
- * disk lost data.
+ * The summing of shares is deliberately implemented again here, independently of the code under test. A key may lack additions only if a
+ * disk has lost the only copy of one of its writes. It may never count one twice.
  */
 import type { Dot } from "../../core/data/dot.ts";
 import type { Sibling } from "../../core/data/entry.ts";
 import { Policies, type PartsPolicy } from "../../core/policy/names.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
 import type { Coverage } from "../coverage.ts";
-import type { Plan, PlannedPart } from "../plan.ts";
+import type { PlannedPart } from "../plan.ts";
 import type { Ledger, WriteRecord } from "./ledger.ts";
+import type { Events } from "../events.ts";
+import type { Shares } from "../shares.ts";
 
 export const SIM_POLICIES = new Policies([
   { prefix: "count/", policy: "counter" },
@@ -53,9 +55,9 @@ interface Reading {
 /** The part of the world that these checks need. */
 interface WorldView {
   readonly coverage: Coverage;
-  readonly lastLossMs: number;
+  readonly shares: Shares;
+  readonly events: Pick<Events, "trueMs">;
   readonly ledger: Ledger;
-  readonly plan: Plan;
   fail(check: string, detail: string): void;
 }
 
@@ -120,13 +122,12 @@ export class Merging {
       if (key.endsWith("expiring")) continue;
       const texts = textsOf(key);
       if (texts.some((text) => text !== texts[0])) world.fail("shown-differently", `${key} is ${texts.join(" and ")}`);
-      if (world.lastLossMs !== -Infinity) continue;
       if (key.startsWith("count/")) this.#checkCount(world, key, Number(texts[0] ?? 0));
       else if (key === COUNTED_OBJECT) this.#checkCount(world, key, countedIn(texts[0]));
       else this.#checkSet(world, key, JSON.parse(texts[0] ?? "[]") as number[]);
     }
-    if (world.lastLossMs !== -Infinity) return;
-    for (const text of textsOf(RESET_COUNTER)) this.#checkReset(world, Number(text ?? 0));
+    if (judges(world, "miscounted", RESET_COUNTER, this.#counting.length))
+      for (const text of textsOf(RESET_COUNTER)) this.#checkReset(world, Number(text ?? 0));
     checkLimited(world);
   }
 
@@ -143,18 +144,24 @@ export class Merging {
   }
 
   #checkCount(world: WorldView, key: string, total: number): void {
-    const least = this.#acknowledged.get(key) ?? 0;
     const most = this.#attempted.get(key) ?? 0;
+    const least = judges(world, "miscounted", key, most) ? (this.#acknowledged.get(key) ?? 0) : 0;
     if (total < least || total > most) world.fail("miscounted", `${key} shows ${total}; ${least} were acknowledged, ${most} attempted`);
     if (total > 0) world.coverage.count("counters-added-up");
   }
 
   #checkSet(world: WorldView, key: string, elements: readonly number[]): void {
     const wanted = this.#elements.get(key) ?? [];
+    if (!judges(world, "element-lost", key, wanted.length)) return;
     const missing = wanted.filter((id) => !elements.includes(id));
     if (missing.length > 0) world.fail("element-lost", `${key} lacks ${missing.map((id) => `#${id}`).join(" ")}, which no client removed`);
     if (wanted.length > 1) world.coverage.count("sets-complete");
   }
+}
+
+/** A key that no client has used is no case. */
+function judges({ shares, ledger }: WorldView, check: string, key: string, uses: number): boolean {
+  return uses === 0 || shares.judges(check, ledger.hasLost(key) ? "only-copy-lost" : undefined);
 }
 
 /** The writes that this one had seen, directly or through others. */
@@ -166,14 +173,10 @@ function pastOf(ledger: Ledger, record: WriteRecord): Set<WriteRecord> {
 }
 
 function checkLimited(world: WorldView): void {
-  // Only the writers of concurrent values align their deadlines.
-  if (world.plan.faults.some(({ kind }) => kind === "left" || kind === "forgotten")) return;
-  // Its TTL is a year. After that, an increment rightly begins a counter without one.
-  if (world.plan.faults.some((fault) => fault.kind === "leap" && fault.byMs > 365 * 86_400_000)) return;
-  const hasTtls = world.plan.operations.some(({ parts }) => parts.some(({ ttlMs }) => ttlMs > 0));
-  if (!hasTtls) return;
   const writes = world.ledger.records.filter(({ key, state }) => key === LIMITED_COUNTER && state === "durable");
-  if (writes.every(({ sibling }) => sibling?.touched === undefined)) return;
+  const ttls = writes.filter(({ sibling }) => sibling?.touched !== undefined && sibling.expiresAtMs !== 0);
+  // Its TTL is a year. After that, an increment rightly begins a counter without one.
+  if (ttls.length === 0 || world.events.trueMs > 365 * 86_400_000 || !judges(world, "ttl-removed", LIMITED_COUNTER, ttls.length)) return;
   const lasting = writes.find(({ fate, sibling }) => fate === "live" && sibling?.expiresAtMs === 0);
   if (lasting !== undefined) world.fail("ttl-removed", `${world.ledger.label(lasting.dot)} of ${LIMITED_COUNTER} never expires`);
 }

@@ -22,13 +22,14 @@ function upAt({ running }: Machine, answered = false): string[] {
     .map(({ route, name }) => (addressOf(route) === SHARED_ADDRESS ? name : machineAt(addressOf(route))));
 }
 
-/** Without faults, nodes must meet before the next ping round, whatever order they started in. */
+/** Until the first fault, nodes must meet before the next ping round, whatever order they started in. */
 export function expectMeeting(world: World, machines: readonly Machine[]): void {
   const { nodes, faults, settings } = world.plan;
   const allListPeers = nodes.every(({ peers }) => new Set(peers.map(machineAt)).size >= nodes.length - 1);
   const startedMs = Math.max(...nodes.map(({ startMs }) => startMs));
-  if (startedMs === 0 || faults.length > 0 || !allListPeers) return;
-  world.events.at(startedMs + 2 * FIRST_PING_MS + FRAMES * (settings.linkMs + Math.max(0, settings.gatherMs)), () => {
+  const dueMs = startedMs + 2 * FIRST_PING_MS + FRAMES * (settings.linkMs + Math.max(0, settings.gatherMs));
+  if (startedMs === 0 || faults.some(({ atMs }) => atMs <= dueMs) || !allListPeers) return;
+  world.events.at(dueMs, () => {
     for (const machine of machines) {
       const missing = machines.find((other) => other !== machine && !upAt(machine).includes(other.name));
       if (missing !== undefined) world.fail("met-late", `${machine.name} has not met ${missing.name}, though all have started`);
@@ -36,15 +37,14 @@ export function expectMeeting(world: World, machines: readonly Machine[]): void 
   });
 }
 
-/**
- * Two ping rounds after convergence, every node must know all others. Skipped with one-way links, where a node may be between two reverse
- * polls.
- */
+/** Two ping rounds after convergence, every node must know all others, and take those for up that it can connect to and that can call it. */
 export function checkAllKnown(world: World, machines: readonly Machine[]): void {
   if (world.plan.hubs !== undefined) return checkStar(world, machines, world.plan.hubs);
-  if (world.plan.faults.some(({ kind }) => kind === "one-side")) return;
+  const oneWay = world.plan.faults.flatMap((fault) => (fault.kind === "one-side" ? fault.links : []));
+  // Behind a one-way link, a node may be between two reverse polls.
+  const isPolled = (a: Machine, b: Machine) => oneWay.some((link) => link.includes(a.name) && link.includes(b.name));
   for (const machine of machines) {
-    const missing = machines.find((other) => other !== machine && !upAt(machine).includes(other.name));
+    const missing = machines.find((other) => other !== machine && !isPolled(machine, other) && !upAt(machine).includes(other.name));
     if (missing !== undefined) world.fail("member-unknown", `${machine.name} does not know ${missing.name}`);
   }
 }

@@ -2,7 +2,7 @@
 import { ConcordError } from "../../core/errors.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Machine } from "../world/machine.ts";
-import { read } from "./reading.ts";
+import { read, watchDamage } from "./reading.ts";
 import type { World } from "../world/world.ts";
 
 const EXPECTED: ReadonlySet<string> = new Set(["too-few-copies", "storage-failed", "disk-full", "stopping", "elsewhere"]);
@@ -11,7 +11,9 @@ export function readTwo(world: World, machines: readonly Machine[], here: Machin
   const { running } = here;
   if (running === undefined) return;
   const startedMs = world.events.nowMs;
-  const records = world.ledger.records.filter((record) => record.key === keyToBytes(key) && record.sibling !== undefined);
+  const bytes = keyToBytes(key);
+  const mayBeDamaged = watchDamage(world, here, [bytes]);
+  const records = world.ledger.records.filter((record) => record.key === bytes && record.sibling !== undefined);
   const others = machines.filter((machine) => machine !== here && machine.mayAnswer(key));
   const held = others.map(({ disk }) => records.filter(({ dot }) => disk.isLive(dot)));
   const lacked = held.some((list) => list.some(({ dot }) => !here.disk.isLive(dot)));
@@ -20,7 +22,9 @@ export function readTwo(world: World, machines: readonly Machine[], here: Machin
   running.kv.refresh(key, { copies: Math.min(copies, here.quorumMax) }).then(
     (answered) => {
       if (answered < requested) return world.fail("too-few-read", `${here.name} read ${answered} nodes of ${requested}`);
-      if (here.running !== running || Math.max(world.lastLossMs, world.lastMoveMs) >= startedMs) return;
+      if (here.running !== running) return;
+      const { losses, shares } = world;
+      if (!shares.judges("read-missed", losses.excuseFor(bytes, startedMs) ?? losses.excuseForMove(bytes, startedMs))) return;
       read(world, here, key);
       const isThere = (list: typeof records): boolean =>
         list.every(({ dot }) => here.disk.isLive(dot) || world.ledger.isSuperseded(dot, undefined));
@@ -33,7 +37,7 @@ export function readTwo(world: World, machines: readonly Machine[], here: Machin
       const code = error instanceof ConcordError ? error.code : "unknown";
       // A member was forgotten or left, or the table changed, while the request was queued.
       const areTooFew = code === "invalid" && (requested > here.quorumMax || world.plan.ring !== undefined);
-      if (EXPECTED.has(code) || areTooFew || (code === "damaged" && world.hasDamage)) world.coverage.count("read-two-refused");
+      if (EXPECTED.has(code) || areTooFew || (code === "damaged" && mayBeDamaged())) world.coverage.count("read-two-refused");
       else world.fail("needless-refusal", `${here.name} rejected a read of ${key}: ${String(error)}`);
     },
   );

@@ -1,4 +1,4 @@
-/** Checks that a new or emptied node holds its share when it is ready or allows a backup. Waived if a disk has lost something since. */
+/** Checks that a new or emptied node holds its share when it is ready or allows a backup. */
 import { Completeness } from "../../cluster/maintenance/completeness.ts";
 import { createFilling, type Filling } from "../../cluster/maintenance/filling.ts";
 import { ringShareOf } from "../../cluster/maintenance/ring-share.ts";
@@ -6,7 +6,7 @@ import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import type { World } from "../world/world.ts";
-import { watchFirstCopy } from "./first-copy.ts";
+import { isStillOwed, watchFirstCopy } from "./first-copy.ts";
 import type { WriteRecord } from "./ledger.ts";
 import { machineAt } from "../world/address-aliases.ts";
 
@@ -25,7 +25,7 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
   // A ring's backup comes from the other nodes.
   const claimsNothing = (): boolean =>
     completeness.causesOf("ready", "no").length > 0 && (ring !== undefined || completeness.causesOf("backup", "refused").length > 0);
-  const { ledger, coverage, losses } = world;
+  const { ledger, coverage } = world;
   const earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
   const startedMs = world.events.nowMs;
   // The operator has told this process to serve what it has. A process that starts later must wait for the holders again.
@@ -36,7 +36,7 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
   let isChecked = false;
   let isFounder: boolean | undefined;
   const probe = (): void => {
-    if (isChecked || world.losses > losses) return;
+    if (isChecked) return;
     const peers = replica.membership.peers().filter(({ isUp, summary }) => isUp && summary !== undefined);
     // Of two founders, one that has no fewer values stays ready, also when the other has since copied them.
     if (peers.length > 0)
@@ -51,7 +51,7 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
     }
     firstCopy?.onClaim();
     const share = (isFounder === true && replica.membership.peers().filter(({ isUp }) => isUp).length === 1 ? [] : earlier).filter(
-      (record) => record.fate === "live" && !record.uncertain && !world.mayDiscard(record.dot) && isOwed(world, replica, record, hadWaited),
+      (record) => isOwed(world, replica, record, hadWaited) && isStillOwed(world, record, startedMs + 1),
     );
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
     isChecked = ring === undefined ? replica.membership.peers().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
@@ -87,11 +87,11 @@ function isFilled({ disks, plan: { ring } }: World, name: string, { key }: Write
 }
 
 /** Whether the value belongs to the node's share, and the node sees a copy that it must wait for. */
-function isOwed({ disks, lastLossMs }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
+function isOwed({ disks }: World, replica: Replica, { key, dot }: WriteRecord, wasFilling: boolean): boolean {
   const ring = ringOf(replica);
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
   // A new disk at the source's address has none of the data that the node had waited for.
-  const mayBeSource = ({ address }: Peer) => wasFilling && (lastLossMs === -Infinity || !disks.get(machineAt(address))?.mark);
+  const mayBeSource = ({ address }: Peer) => wasFilling && disks.get(machineAt(address))?.knows(dot) === true;
   if (ring === undefined) return sources.some((peer) => hasMore(peer, mayBeSource(peer) ? 0 : replica.store.count));
   // A wiped first node may found a second ring (founding.ts), whose members cannot know the values of the first.
   const isOffered = sources.some(({ address }) => disks.get(machineAt(address))?.knows(dot));

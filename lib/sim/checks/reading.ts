@@ -6,7 +6,7 @@ import { decodeSiblings } from "../../core/data/codec.ts";
 import { dotsOf, type Sibling } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
-import { keyToBytes } from "../../core/data/layout.ts";
+import { keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import { isMerging } from "./merging.ts";
 import type { Machine } from "../world/machine.ts";
@@ -84,4 +84,13 @@ function isShownBefore(a: Sibling, b: Sibling): boolean {
   if (a.writer !== b.writer) return a.writer > b.writer;
   if (a.expiresAtMs !== b.expiresAtMs) return a.expiresAtMs === 0 || (b.expiresAtMs !== 0 && a.expiresAtMs > b.expiresAtMs);
   return a.dot.incarnation === b.dot.incarnation ? a.dot.counter > b.dot.counter : a.dot.incarnation > b.dot.incarnation;
+}
+
+/** Returns a test of whether a request that begins now may have met damage: an unreadable record on its node, or a mark on one of its keys. */
+export function watchDamage({ disks, losses, events }: World, { disk }: Machine, keys: readonly EntryKey[]): () => boolean {
+  // A node may take over a peer's mark, and lose it again, while the request waits.
+  const isDamaged = (): boolean => disk.damage.size > 0 || [...disks.values()].some((other) => keys.some((key) => other.isMarked(key)));
+  const wasDamaged = isDamaged();
+  const { nowMs } = events;
+  return () => wasDamaged || isDamaged() || keys.some((key) => losses.excuseFor(key, nowMs) !== undefined);
 }

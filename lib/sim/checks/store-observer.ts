@@ -10,7 +10,7 @@ import { STAMP_AHEAD_MAX_MS } from "../../core/data/time.ts";
 import type { Change, LocalWrite } from "../../core/store/change.ts";
 import type { Context } from "../../core/data/context.ts";
 import { dotKey, sameDot, type Dot, type DotKey, type Incarnation } from "../../core/data/dot.ts";
-import { dotsOf, type Sibling, type Siblings } from "../../core/data/entry.ts";
+import { dotsOf, latestOf, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { readPastDamage } from "../../core/rows/walk.ts";
 import { prefixEnd, dotAtEnd, INDEX, type EntryKey } from "../../core/data/layout.ts";
@@ -25,6 +25,8 @@ import type { WriteRecord } from "./ledger.ts";
 import { isMerging } from "./merging.ts";
 import type { World } from "../world/world.ts";
 import { intercept } from "../intercept.ts";
+import { siblingsIn } from "../../core/data/codec.ts";
+import { allSeenDots } from "../../core/data/token.ts";
 
 /** A client's operation, queued in the order in which the node applies it. */
 export interface Submitted {
@@ -80,6 +82,8 @@ export class StoreObserver {
   #issued: WriteRecord[] = [];
   #ended: { readonly dot: Dot; readonly key: EntryKey }[] = [];
   #begun: { readonly dot: Dot; readonly key: EntryKey; readonly sibling: Sibling }[] = [];
+  /** The dots that the current write or deletion names, and that had not arrived. */
+  #unseen: readonly Dot[] = [];
   #sweeping = false;
   /** True during a merge, when the node may issue its own writes to resolve touches. */
   #merging = false;
@@ -210,6 +214,7 @@ export class StoreObserver {
 
   #intercept(store: Store): void {
     intercept(store, "put", (put, _key, input) => {
+      this.#unseen = this.#unseenOf(input.observed);
       const change = put();
       this.#onPut(change, input);
       return change;
@@ -217,16 +222,20 @@ export class StoreObserver {
     intercept(store, "remove", (remove, key, observed) => {
       const submitted = this.#sweeping || this.#merging || isOfCollection(key) ? { key, observed, records: [] } : this.#dequeue(key);
       const lost = observed === undefined ? store.quarantine.lostDots(key) : [];
+      this.#unseen = this.#unseenOf(observed ?? lost);
       const change = remove();
       if (change !== undefined) this.#issue(change, submitted, submitted.observed, lost);
       return change;
     });
-    intercept(store, "merge", (merge, { gone }) => {
-      for (const record of gone.flatMap((dot) => this.#world.ledger.find(dot) ?? []))
-        if (record.observed.every((seen) => gone.some((dot) => sameDot(dot, seen)))) record.wasPushed = true;
+    intercept(store, "merge", (merge, { key, record, gone }, _theirs, nowMs) => {
+      this.#world.touches.onArrived(gone);
+      const copies = siblingsIn(record).filter(({ dot, touched }) => touched !== undefined && !store.context.has(dot));
       this.#merging = true;
       try {
-        return merge();
+        const outcome = merge();
+        if (copies.length > 0 && !isOfCollection(key))
+          this.#world.touches.checkMerged(this.#node, key, copies, latestOf(outcome.after, nowMs));
+        return outcome;
       } finally {
         this.#merging = false;
       }
@@ -240,6 +249,10 @@ export class StoreObserver {
         this.#sweeping = false;
       }
     });
+  }
+
+  #unseenOf(observed: readonly Dot[] = []): Dot[] {
+    return allSeenDots(observed).filter((dot) => !this.#store.context.has(dot));
   }
 
   #dequeue(key: EntryKey): Submitted {
@@ -302,10 +315,18 @@ export class StoreObserver {
     if (sibling !== undefined && sibling.touched === undefined) this.#checkStamp(sibling);
     if (sibling !== undefined) this.#world.lifetimes.issue(this.#node, sibling, this.#clock.now().wallMs);
     if (this.#sweeping) this.#checkSweep(before, siblings);
+    else if (!isOfCollection(key)) this.#checkTouches(record, before, siblings);
     this.#world.log(() => {
       const what = sibling === undefined ? (this.#sweeping ? "sweeps" : "deletes") : "writes";
       return `${this.#node} ${what} ${key} as ${this.#name(dot)}, having seen ${observed.map((seen) => this.#name(seen)).join(" ") || "nothing"}`;
     });
+  }
+
+  #checkTouches(record: WriteRecord, before: Siblings, after: Siblings): void {
+    const { touches } = this.#world;
+    const nowMs = this.#clock.now().wallMs;
+    if (this.#merging) touches.checkResolved(this.#node, record.key, before, after, nowMs);
+    else if (record.isClients) touches.onClientsWrite(record, { siblings: before, unseen: this.#unseen, nowMs });
   }
 
   /** The wrong clock of a peer must not drag this node's timestamps arbitrarily far ahead. */
@@ -320,7 +341,7 @@ export class StoreObserver {
       if (siblings.includes(sibling)) continue;
       this.#world.lifetimes.checkSwept(this.#node, sibling);
       // A copied folder brings its original's index, in which that node's values are due at their deadline.
-      const isCopy = this.#world.plan.faults.some((fault) => fault.kind === "restart" && fault.disk === "twin");
+      const isCopy = this.#world.disks.get(this.#node)?.wasCopiedWith(sibling.dot) === true;
       const own = isCopy || (sibling.touched?.by ?? sibling.writer) === this.#node;
       this.#world.coverage.count("swept");
       const dueMs = sibling.expiresAtMs + (own || this.#world.plan.primary !== undefined ? 0 : SWEEP_FOREIGN_AFTER_MS);

@@ -15,6 +15,9 @@ import type { Plan } from "../plan.ts";
 import type { Disk } from "../world/disk.ts";
 import type { Ledger, WriteRecord } from "./ledger.ts";
 import { intercept } from "../intercept.ts";
+import type { Excuse } from "../excuses.ts";
+import type { Shares } from "../shares.ts";
+import type { Losses } from "../world/losses.ts";
 
 /** The part of the world that these checks need. */
 interface World {
@@ -23,8 +26,8 @@ interface World {
   readonly coverage: Coverage;
   readonly ledger: Ledger;
   readonly disks: ReadonlyMap<string, Disk>;
-  readonly lastLossMs: number;
-  readonly lastMoveMs: number;
+  readonly losses: Losses;
+  readonly shares: Shares;
   mayDiscard(dot: Dot): boolean;
   fail(check: string, detail: string): void;
 }
@@ -98,8 +101,11 @@ export class StreamChecks {
       const promised = message?.kind === "push-ack" && message.accepted ? this.#promised.get(message.exchange) : undefined;
       if (promised === undefined) continue;
       this.#world.coverage.count("push-in-order");
+      const { shares } = this.#world;
       const { context } = copyOf(replica, partition)!.store;
-      const missing = promised.find((logged) => this.#isMissing(logged, node, (dot) => context.has(dot)));
+      const missing = promised.find(
+        (logged) => shares.judges("torn-push", this.#excuseOf(logged)) && this.#isMissing(logged, (dot) => context.has(dot)),
+      );
       if (missing !== undefined) this.#fail("torn-push", `${node} has applied a push`, missing);
     }
   }
@@ -114,17 +120,21 @@ export class StreamChecks {
       if (peer === undefined) continue;
       const confirmed = pusher.confirmedBy(address);
       const knows = (dot: Dot) => this.#world.disks.get(peer)!.knows(dot);
-      const missing = log.findLast((logged) => logged.position <= confirmed && this.#isMissing(logged, peer, knows));
+      const missing = log.findLast(
+        (logged) => logged.position <= confirmed && this.#isMissing(logged, knows) && this.#excuseOf(logged) === undefined,
+      );
       if (missing !== undefined) this.#fail("confirmed-with-gap", `${node} counts ${peer} as a copy up to ${confirmed}`, missing);
     }
   }
 
-  /** A push leaves out a write that another node's write has replaced meanwhile. Lost and moved data is the matter of other checks. */
-  #isMissing({ record, atMs }: Logged, peer: string, knows: (dot: Dot) => boolean): boolean {
-    const { ledger, disks, lastLossMs, lastMoveMs } = this.#world;
-    if (Math.max(lastLossMs, lastMoveMs) >= atMs || knows(record.dot) || ledger.isSuperseded(record.dot, undefined)) return false;
-    if (this.#world.mayDiscard(record.dot)) return false;
-    return [record.node, peer].every((name) => !disks.get(name)!.damage.happened);
+  /** A push leaves out a write that another node's write has replaced meanwhile. */
+  #isMissing({ record: { dot } }: Logged, knows: (dot: Dot) => boolean): boolean {
+    return !knows(dot) && !this.#world.ledger.isSuperseded(dot, undefined) && !this.#world.mayDiscard(dot);
+  }
+
+  #excuseOf({ record: { key }, atMs }: Logged): Excuse | undefined {
+    const { losses } = this.#world;
+    return losses.excuseFor(key, atMs) ?? losses.excuseForMove(key, atMs);
   }
 
   #fail(check: string, what: string, { record }: Logged): void {

@@ -74,7 +74,9 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   const isLost = (partition: Partition) => !machines.some(({ disk }) => disk.isComplete(partition));
   const lost = machines.every(({ disk }) => disk.isIdle) ? allPartitions(world.plan.ring!.partitions).filter(isLost) : [];
   if (lost.length === 0) return;
-  if (world.lastLossMs === -Infinity) return world.fail("no-complete-copy", `no node has partition ${lost[0]}, although no disk was lost`);
+  const unexplained = lost.find((partition) => world.losses.excuseForCopy(partition, 0) === undefined);
+  if (unexplained !== undefined)
+    return world.fail("no-complete-copy", `no node has partition ${unexplained}, although no disk has lost it`);
   world.coverage.count("declared-lost");
   for (const machine of running) machine.operate({ type: "declare-lost", partitions: lost });
 }

@@ -9,7 +9,7 @@
  *   dropped    each holder has sent a receipt for this freeze, under the source's table
  *   assigned   a node loses its assignments only if it left, was forgotten, or lost its identity
  *
- * `ready` and `receipt` are waived if a disk lost something meanwhile.
+ * `ready` and `receipt` excuse the keys that a disk has lost meanwhile.
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { RingCopy } from "../../cluster/ring/copies.ts";
@@ -18,10 +18,11 @@ import type { Context } from "../../core/data/context.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { TABLE } from "../../core/partitions/partition-rows.ts";
 import type { Message } from "../../core/wire/message.ts";
-import type { WorldView } from "../checks/leaves.ts";
+import { withoutLost, type WorldView } from "../checks/leaves.ts";
 import type { Plan } from "../plan.ts";
 import { machineAt } from "../world/address-aliases.ts";
 import { intercept } from "../intercept.ts";
+import { allPartitions } from "../../core/partitions/slots.ts";
 
 interface Frozen {
   readonly node: string;
@@ -77,7 +78,7 @@ export class MoveChecks {
       if (this.#world.disks.get(node)!.rowsOf(partition).length > 0)
         this.#fail("reopened-half-dropped", node, partition, "its old rows remain");
       if (state === "filling") this.#beginFilling(node, partition);
-      else this.#onFounded(node, partition, store.context, this.#world.lastLossMs < startedMs + 1 ? established : undefined);
+      else this.#onFounded(node, partition, store.context, established, startedMs);
       return store;
     });
     intercept(stores, "setState", (setState, partition, state) => {
@@ -111,20 +112,27 @@ export class MoveChecks {
   }
 
   onSend(holder: string, { extras }: Message): void {
-    const { disks, lastLossMs } = this.#world;
     for (const mark of extras?.ring?.receipts ?? []) {
       const { node, partition, atMs, context, receipts } = this.#byMark.get(mark)!;
       receipts.add(`${extras!.id}${extras!.ring!.layout?.hash}`);
-      if (lastLossMs >= atMs || disks.get(holder)!.knewAllUntilNow(context)) continue;
+      if (this.#world.disks.get(holder)!.knewAllUntilNow(withoutLost(this.#world, "receipt-unfounded", context, atMs))) continue;
       this.#fail("receipt-unfounded", holder, partition, `it sends a receipt for the copy of ${node}, and does not hold all of it durably`);
     }
   }
 
-  #onFounded(node: string, partition: Partition, context: Context, established: string | undefined): void {
-    const isForgotten = this.#world.plan.faults.some(({ kind }) => ["forgotten", "retire", "leave", "left"].includes(kind));
-    if (established !== undefined && !isForgotten) this.#fail("founded-twice", node, partition, `${established} already has a ring`);
+  #onFounded(node: string, partition: Partition, context: Context, established: string | undefined, startedMs: number): void {
+    if (established !== undefined && this.#mustJoin(node, established, startedMs))
+      this.#fail("founded-twice", node, partition, `${established} already has a ring`);
     this.#world.coverage.count("founded");
     this.#addSource(node, partition, context);
+  }
+
+  /** A node cannot join a peer that has lost its table meanwhile, or if either of them has left or was forgotten. */
+  #mustJoin(node: string, peer: string, startedMs: number): boolean {
+    const { plan, losses, shares, ids } = this.#world;
+    if ([node, peer].some((name) => this.mayGo.has([...ids.get(name)!].at(-1)!))) return false;
+    const lost = allPartitions(plan.ring!.partitions).map((partition) => losses.excuseForCopy(partition, startedMs + 1));
+    return shares.judges("founded-twice", lost.find(Boolean));
   }
 
   #beginFilling(node: string, partition: Partition): void {
@@ -145,8 +153,9 @@ export class MoveChecks {
   #checkFilled(node: string, partition: Partition, context: Context): void {
     const { sinceMs, sources } = this.#filling.get(`${node} ${partition}`)!;
     this.#filling.delete(`${node} ${partition}`);
-    const isWaived = this.#world.lastLossMs >= sinceMs || (this.declaredLostMs.get(partition) ?? -Infinity) >= sinceMs;
-    if (!isWaived && !sources.some((source) => context.covers(source)))
+    const isDeclaredLost = (this.declaredLostMs.get(partition) ?? -Infinity) >= sinceMs;
+    const covers = (source: Context): boolean => context.covers(withoutLost(this.#world, "ready-too-soon", source, sinceMs));
+    if (!isDeclaredLost && !sources.some(covers))
       this.#fail("ready-too-soon", node, partition, "it counts as complete, and lacks writes of every complete copy");
     this.#addSource(node, partition, context);
   }
@@ -173,7 +182,9 @@ export class MoveChecks {
     if (missing.length > 0)
       this.#fail("dropped-without-receipts", node, partition, `${missing.length} holders have sent none for this table`);
     // No protocol can help a holder that loses its disk after its receipt.
-    world.disks.get(node)!.onDropped(partition, () => world.lastLossMs >= (frozen?.atMs ?? Infinity) && world.recomputeFates());
+    world.disks.get(node)!.onDropped(partition, () => {
+      if (world.losses.excuseForCopy(partition, frozen?.atMs ?? Infinity) !== undefined) world.recomputeFates();
+    });
   }
 
   #fail(check: string, node: string, partition: Partition, detail: string): void {

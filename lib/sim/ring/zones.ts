@@ -1,7 +1,7 @@
 /**
  * Checks a ring against the zones with which its nodes were started.
  *
- *   spread     while no node changes its zone, every table of every node keeps the copies in different zones
+ *   spread     until a node changes its zone, every table of every node keeps the copies in different zones
  *   outage     when a zone of a settled ring fails, each partition is ready in another zone
  *   converged  in the end all nodes know all zones, and the table suits them
  */
@@ -17,6 +17,7 @@ export class ZoneChecks {
   /** By machine: the zone of its last start. */
   readonly #started = new Map<string, string | undefined>();
   readonly #byId = new Map<NodeId, string | undefined>();
+  #hasChanged = false;
 
   constructor(world: WorldView & { readonly plan: Plan }) {
     this.#world = world;
@@ -35,16 +36,16 @@ export class ZoneChecks {
 
   /** Call this each time a node starts. */
   watch(node: string, replica: Replica, ring: Ring): void {
-    const { nodes, faults } = this.#world.plan;
+    const { nodes } = this.#world.plan;
     if (nodes.every(({ zone }) => zone === undefined)) return;
-    // A copy of another node's folder brings that node's id into a different zone.
-    const hasTwins = faults.some((fault) => fault.kind === "restart" && fault.disk === "twin");
-    const areFixed = !hasTwins && nodes.every(({ zone }) => (zone?.fromMs ?? 0) === 0);
     let checked: Table | undefined;
     intercept(replica, "step", (step) => {
       const outputs = step();
-      this.#byId.set(replica.self.id, this.zoneOf(node));
-      const why = areFixed && ring.table !== undefined && ring.table !== checked ? this.#whyNotSpread(ring.table) : undefined;
+      const { id } = replica.self;
+      // A restart can change a node's zone, and the copy of another node's folder brings that node's id into a different one.
+      if (this.#byId.has(id) && this.#byId.get(id) !== this.zoneOf(node)) this.#hasChanged = true;
+      this.#byId.set(id, this.zoneOf(node));
+      const why = !this.#hasChanged && ring.table !== undefined && ring.table !== checked ? this.#whyNotSpread(ring.table) : undefined;
       if (why !== undefined) this.#world.fail("zones-ignored", `in table ${ring.table!.version} of ${node}, ${why}`);
       checked = ring.table;
       return outputs;

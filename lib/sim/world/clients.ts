@@ -5,17 +5,18 @@
 import { ConcordError } from "../../core/errors.ts";
 import type { KvOperation, KvReceipt } from "../../core/interface/kv.ts";
 import type { Primary } from "../../core/interface/primary.ts";
-import { keyToBytes } from "../../core/data/layout.ts";
+import { keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import { atPrimary } from "../primary/routing.ts";
 import type { Machine } from "./machine.ts";
 import { formatOperation, type PlannedOperation, type PlannedPart } from "../plan.ts";
 import { readTwo } from "../checks/read-two.ts";
-import { read, seenIn, type Reading } from "../checks/reading.ts";
+import { read, seenIn, watchDamage, type Reading } from "../checks/reading.ts";
 import type { WriteRecord } from "../checks/ledger.ts";
 import type { Submitted } from "../checks/store-observer.ts";
 import { partsOf, type Seen } from "../checks/merging.ts";
 import type { World } from "./world.ts";
+import { SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
 
 export class Clients {
   readonly #world: World;
@@ -86,18 +87,17 @@ export class Clients {
     });
     running.view.submit(submitted);
     this.#world.hasPromisesToRun = true;
-    const startedMs = this.#world.events.nowMs;
     // A node rejects a request for more copies than it has members.
     const copies = Math.min(operation.copies, machine.quorumMax);
-    // Another write in the same batch may remove the quarantine mark before this one gets its result.
-    const wasMarked = submitted.some(({ key }) => machine.disk.isMarked(key));
+    const keys = submitted.map(({ key }) => key);
+    const mayBeDamaged = watchDamage(this.#world, machine, keys);
     const term = running.node.primary?.current?.term ?? 0;
     running.kv.write(operations, { copies }).then(
       (receipt) => {
-        this.#onReceipt({ ...operation, copies }, machine, submitted, receipt, startedMs);
-        this.#acknowledge(operation, machine, running.node.primary, term, this.#lacksCopies(submitted, receipt, startedMs));
+        this.#onReceipt({ ...operation, copies }, machine, submitted, receipt);
+        this.#acknowledge(operation, machine, running.node.primary, term, this.#lacksCopies(submitted, receipt));
       },
-      (error: unknown) => this.#onError(operation, machine, submitted, wasMarked, error),
+      (error: unknown) => this.#onError({ ...operation, copies }, machine, submitted, mayBeDamaged(), error),
     );
     this.#count(operation);
   }
@@ -142,8 +142,7 @@ export class Clients {
     else confirmed.then(acknowledge, () => this.#world.coverage.count("unknown-outcome"));
   }
 
-  #onReceipt(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], receipt: KvReceipt, startedMs: number): void {
-    const { ledger } = this.#world;
+  #onReceipt(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], receipt: KvReceipt): void {
     const records = submitted.flatMap((part) => part.records);
     this.#world.log(() => `client #${operation.id} is acknowledged: durable on ${receipt.copies}`);
     submitted.forEach(({ records: own, demand, isTouch }, i) => {
@@ -157,56 +156,50 @@ export class Clients {
     });
     for (const record of records) {
       record.acknowledged = true;
-      // The disk may have lost the write while it waited for other copies.
-      if (machine.disk.damage.happened && this.#world.lastLossMs >= startedMs) continue;
-      // Or the copy may have been handed off while other parts of the write waited.
-      if (record.state === "durable" && this.#world.lastMoveMs >= startedMs) continue;
-      if (record.state !== "durable" || !machine.disk.knows(record.dot)) this.#fail("acknowledged-before-durable", operation, machine);
-      else if (record.sibling !== undefined && !machine.disk.isLive(record.dot) && !ledger.isSuperseded(record.dot, undefined)) {
-        this.#fail("acknowledged-not-stored", operation, machine);
-      }
+      if (record.state !== "durable" || !machine.disk.hasKnown(record.dot)) this.#fail("acknowledged-before-durable", operation, machine);
+      else if (!this.#hasHeld(record, machine.disk)) this.#fail("acknowledged-not-stored", operation, machine);
     }
     if (receipt.copies < operation.copies && records.length > 0) this.#fail("too-few-copies-acknowledged", operation, machine);
   }
 
-  #lacksCopies(submitted: readonly Submitted[], receipt: KvReceipt, startedMs: number): boolean {
-    // A disk that has lost data since may have held the write at the time.
-    if (receipt.copies <= 1 || this.#world.lastLossMs >= startedMs) return false;
+  #lacksCopies(submitted: readonly Submitted[], receipt: KvReceipt): boolean {
+    if (receipt.copies <= 1) return false;
     const records = submitted.flatMap((part) => part.records);
     const countHolders = (some: readonly WriteRecord[]) =>
-      [...this.#world.disks.values()].filter((disk) => some.every((record) => this.#isHeld(record, disk))).length;
-    // In a ring each key has its own holders, and one of them may have handed off its copy since.
-    const groups = this.#world.plan.ring === undefined ? [records] : this.#world.lastMoveMs < startedMs ? records.map((one) => [one]) : [];
+      [...this.#world.disks.values()].filter((disk) => some.every((record) => this.#hasHeld(record, disk))).length;
+    // In a ring each key has its own holders.
+    const groups = this.#world.plan.ring === undefined ? [records] : records.map((one) => [one]);
     this.#world.coverage.count("two-copies");
     return groups.some((group) => countHolders(group) < receipt.copies);
   }
 
-  #isHeld(record: WriteRecord, disk: Machine["disk"]): boolean {
-    if (!disk.knows(record.dot)) return this.#world.ledger.isSuperseded(record.dot, undefined);
-    return record.sibling === undefined || disk.isLive(record.dot) || this.#world.ledger.isSuperseded(record.dot, undefined);
+  /** A disk may have lost the write, or handed it off, while the client waited for other copies. */
+  #hasHeld({ dot, sibling }: WriteRecord, disk: Machine["disk"]): boolean {
+    if (this.#world.ledger.isSuperseded(dot, undefined)) return true;
+    return disk.knows(dot) ? sibling === undefined || disk.isLive(dot) : disk.hasKnown(dot);
   }
 
-  #onError(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], wasMarked: boolean, error: unknown): void {
+  #onError(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], mayBeDamaged: boolean, error: unknown): void {
     this.#world.log(() => `client #${operation.id} is rejected: ${String(error)}`);
     const code = error instanceof ConcordError ? error.code : "unknown";
     if (code === "too-few-copies") return this.#world.coverage.count("too-few-copies");
     if (code === "storage-failed" || code === "disk-full" || code === "stopping") return this.#world.coverage.count("refused-storage");
     if (code === "condition-failed" && submitted.some(({ demand }) => demand !== undefined))
       return this.#world.coverage.count("demand-refused");
-    if (code === "damaged" && (this.#world.hasDamage || wasMarked)) return this.#world.coverage.count("refused-damaged");
+    if (code === "damaged" && mayBeDamaged) return this.#world.coverage.count("refused-damaged");
     const isRing = this.#world.plan.ring !== undefined;
     // The route was outdated, or the table has changed while the request was queued.
     if (isRing && (code === "elsewhere" || (code === "invalid" && operation.copies > 1))) return this.#world.coverage.count("elsewhere");
     if (code === "elsewhere" && this.#world.plan.primary !== undefined) return this.#world.coverage.count("elsewhere");
-    // The other node may just have left or been forgotten.
-    if (
-      code === "invalid" &&
-      operation.copies > 1 &&
-      this.#world.plan.faults.some(({ kind }) => ["forgotten", "left", "leave", "failure"].includes(kind))
-    )
-      return;
     // A key that accumulates siblings through stale tokens may reach its limit.
-    if (code !== "too-large") this.#world.fail("needless-refusal", `${machine.name} rejected #${operation.id}: ${String(error)}`);
+    if (code === "too-large" && submitted.some(({ key }) => this.#writesOf(key) >= SIBLINGS_WRITE_MAX)) return;
+    // The other node may just have left or been forgotten.
+    if (code === "invalid" && operation.copies > machine.quorumMax) return;
+    this.#world.fail("needless-refusal", `${machine.name} rejected #${operation.id}: ${String(error)}`);
+  }
+
+  #writesOf(key: EntryKey): number {
+    return this.#world.ledger.records.filter((record) => record.key === key).length;
   }
 
   #fail(check: string, { id }: PlannedOperation, { name }: Machine): void {

@@ -8,14 +8,15 @@
 import { Damage, isEntry } from "./damage.ts";
 import type { FillingMark } from "../../cluster/maintenance/share.ts";
 import { firstAtOrAfter } from "../../core/data/bytes.ts";
-import { ByteReader, readRanges } from "../../core/data/codec.ts";
+import { ByteReader, decodeSiblings, readRanges } from "../../core/data/codec.ts";
 import { Context } from "../../core/data/context.ts";
 import { dotKey, type Dot } from "../../core/data/dot.ts";
+import { dotsOf } from "../../core/data/entry.ts";
 import type { Bounded } from "../../core/rows/disk-space.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { CONTEXT, ENTRY, entryAt, INDEX, markAt, prefixEnd, UNDO, type EntryKey } from "../../core/data/layout.ts";
+import { CONTEXT, DELETED, ENTRY, entryAt, INDEX, markAt, OVERWRITTEN, prefixEnd, UNDO, type EntryKey } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
-import { copyAt, decodeCopy, MODE, prefixBytesOf, prefixOf, type CopyState } from "../../core/partitions/partition-rows.ts";
+import { copyAt, decodeCopy, MODE, partitionOfRow, prefixBytesOf, prefixOf, type CopyState } from "../../core/partitions/partition-rows.ts";
 import { allPartitions, partitionOf } from "../../core/partitions/slots.ts";
 import type { Storage, StorageBatch, StorageChange, StorageKey, StoragePage } from "../../core/ports.ts";
 
@@ -30,7 +31,11 @@ export interface DiskDeps {
   /** Set in a ring. */
   readonly partitions?: number | undefined;
   /** Called when the state of a copy has changed. */
-  onMoved?(): void;
+  onMoved?(partitions: readonly Partition[]): void;
+  /** Called when the disk has lost these writes and deletions, or can no longer read them. */
+  onLost?(dots: Context): void;
+  /** Called when the disk may have lost a copy as a whole. */
+  onCopyLost?(partition: Partition): void;
 }
 
 /** Notified when a batch is submitted. The returned callbacks report whether it became durable or was lost. */
@@ -64,6 +69,9 @@ export class Disk {
   /** The dots that the last batch removed from the context, and when. */
   #left = new Context();
   #leftMs = -Infinity;
+  /** All dots that have ever left the context. */
+  readonly #formerly = new Context();
+  readonly #inherited = new Context();
   /** Incremented on every open and crash, which invalidates older handles. */
   #generation = 0;
   #copy: ReadonlyMap<StorageKey, Uint8Array> | undefined;
@@ -154,6 +162,11 @@ export class Disk {
     return this.#contexts.get(incarnation)?.hasCounter(incarnation, counter) === true && !this.#isDropped(incarnation);
   }
 
+  /** The dot is in the durable context, or was there before a loss or a move. */
+  hasKnown(dot: Dot): boolean {
+    return this.#contexts.get(dot.incarnation)?.has(dot) === true || this.#formerly.has(dot);
+  }
+
   /**
    * Whether the dot is in the durable context, or was removed from it at this very instant.
    *
@@ -226,6 +239,12 @@ export class Disk {
   /** Replaces the contents with those of another disk. */
   copyFrom(other: Disk): void {
     this.#replace(other.#rows);
+    this.#inherited.join(this.#context);
+  }
+
+  /** The write has come with the copy of another disk. */
+  wasCopiedWith(dot: Dot): boolean {
+    return this.#inherited.has(dot);
   }
 
   empty(): void {
@@ -233,11 +252,20 @@ export class Disk {
     this.damage.hasLostHistory = false;
   }
 
+  /** The disk is destroyed, or has left the cluster for good without proof. */
+  retire(): void {
+    this.isRetired = true;
+    this.#deps.onLost?.(this.#context);
+    this.#loseCopies();
+  }
+
   /** Drops entries but keeps the index and context rows that refer to them. Returns the number dropped. */
   loseEntries(isLost: () => boolean): number {
     const kept = [...this.#rows].filter(([key]) => !isEntry(key) || this.#droppedMs.has(key.slice(0, prefixBytesOf(key))) || !isLost());
     const lost = this.#rows.size - kept.length;
-    if (lost > 0) this.#replace(new Map(kept));
+    const rows = new Map(kept);
+    for (const key of this.#keys) if (!rows.has(key)) this.#noteUnreadable(key);
+    if (lost > 0) this.#replace(rows);
     return lost;
   }
 
@@ -249,7 +277,10 @@ export class Disk {
       typeof records === "number"
         ? Array.from({ length: Math.min(records, keys.length) }, () => keys[chosen(keys.length)]!)
         : records.filter((key) => this.#rows.has(key));
-    for (const key of hit) this.damage.hit(key, this.#rows.get(key)!);
+    for (const key of hit) {
+      this.damage.hit(key, this.#rows.get(key)!);
+      this.#noteUnreadable(key);
+    }
     return hit.length;
   }
 
@@ -304,6 +335,25 @@ export class Disk {
     };
   }
 
+  get #context(): Context {
+    const all = new Context();
+    for (const context of this.#contexts.values()) all.join(context);
+    return all;
+  }
+
+  #noteUnreadable(row: StorageKey): void {
+    const partition = partitionOfRow(row);
+    if (partition !== undefined) this.#deps.onCopyLost?.(partition);
+    if (isEntry(row)) this.#deps.onLost?.(Context.of(dotsOf(decodeSiblings(this.#rows.get(row)!))));
+    // Such a row records that a client has ended a value, but does not name the deletion.
+    else if ([DELETED, OVERWRITTEN].includes(row[prefixBytesOf(row)]!)) this.#deps.onLost?.(this.#context);
+  }
+
+  #loseCopies(): void {
+    for (const partition of allPartitions(this.#deps.partitions ?? 0))
+      if (this.stateOf(partition) !== undefined) this.#deps.onCopyLost?.(partition);
+  }
+
   #prefixOfKey(key: EntryKey): string {
     const { partitions } = this.#deps;
     return partitions === undefined ? "" : prefixOf(partitionOf(key, partitions));
@@ -314,7 +364,7 @@ export class Disk {
     return this.#droppedMs.size > 0 && (this.#droppedMs.get(this.#prefixes.get(incarnation) ?? "") ?? Infinity) < this.#deps.nowMs();
   }
 
-  #readStates(sinceMs: number): void {
+  #readStates(sinceMs: number, moved: readonly Partition[]): void {
     for (const partition of allPartitions(this.#deps.partitions ?? 0)) {
       const prefix = prefixOf(partition);
       if (this.stateOf(partition) !== "dropping") this.#droppedMs.delete(prefix);
@@ -324,7 +374,7 @@ export class Disk {
         this.#onDropped.delete(partition);
       }
     }
-    this.#deps.onMoved?.();
+    this.#deps.onMoved?.(moved);
   }
 
   get #leavesNow(): Context {
@@ -333,7 +383,7 @@ export class Disk {
 
   #apply(batch: StorageBatch): void {
     let givenUp = false;
-    let hasMoved = false;
+    const moved: Partition[] = [];
     this.#left = new Context();
     this.#leftMs = this.#deps.nowMs();
     this.#beforeLastBatch = Array.from(batch, ({ key }) => ({ key, value: this.#rows.get(key) }));
@@ -347,23 +397,30 @@ export class Disk {
         this.#rows.set(key, value);
       }
       if (isContext(key)) writers.add(writerOf(key));
-      hasMoved ||= key.startsWith(COPY_STATE);
+      if (key.startsWith(COPY_STATE)) moved.push(partitionOfRow(key)!);
     }
     for (const writer of writers) this.#readContext(writer);
     if (this.#droppedMs.size > 0) this.damage.forget((key) => this.#droppedMs.has(this.#prefixOfKey(key)));
-    if (hasMoved) this.#readStates(this.#deps.nowMs());
+    if (moved.length > 0) this.#readStates(this.#deps.nowMs(), moved);
+    this.#formerly.join(this.#left);
+    // Otherwise a voter has rewound, or a ring has dropped a copy.
+    if (!this.#left.isEmpty && (this.damaged || this.damage.isRecent)) this.#deps.onLost?.(this.#left);
     this.damage.forgetKnown((dot) => this.knows(dot));
     if (givenUp && !this.damaged) this.#deps.onGivenUp?.();
   }
 
   #replace(rows: ReadonlyMap<StorageKey, Uint8Array>): void {
+    const before = this.#context;
+    this.#loseCopies();
     this.#rows = new Map(rows);
     this.#beforeLastBatch = undefined;
     this.#keys = [...rows.keys()].sort();
     this.#contexts = new Map();
     this.damage.clear();
     for (const writer of new Set(this.#keys.filter(isContext).map(writerOf))) this.#readContext(writer);
-    this.#readStates(-Infinity);
+    this.#readStates(-Infinity, []);
+    this.#formerly.join(before);
+    this.#deps.onLost?.(before.minus(this.#context));
     this.damaged = true;
   }
 

@@ -4,6 +4,8 @@
  */
 import { Scrub } from "../../core/store/scrub.ts";
 import { DEFAULT_DIGEST_KEY } from "../../core/data/digest.ts";
+import type { Context } from "../../core/data/context.ts";
+import type { Partition } from "../../core/data/placement.ts";
 import { newIncarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { LeaveResult } from "../../core/interface/output.ts";
@@ -110,14 +112,17 @@ export class Machine implements Receiver {
       world.events.at(Math.max(world.events.nowMs + delay, this.#stalledUntilMs), () => this.whenAwake(callback));
     const ring = world.plan.ring && {
       partitions: world.plan.ring.partitions,
-      onMoved: () => {
-        world.lastMoveMs = world.events.nowMs;
+      onCopyLost: (partition: Partition) => world.losses.onCopyLost(this.name, partition),
+      onMoved: (partitions: readonly Partition[]) => {
+        for (const partition of partitions) world.losses.onMoved(this.name, partition);
         world.onMoved?.(this.name);
       },
     };
-    this.disk = new Disk({ nowMs: () => world.events.nowMs, delayMs, after, onGivenUp: () => world.recomputeFates(), ...ring });
+    const onLost = (dots: Context) => world.losses.onLost(this.name, dots);
+    this.disk = new Disk({ nowMs: () => world.events.nowMs, delayMs, after, onLost, onGivenUp: () => world.recomputeFates(), ...ring });
     this.disk.undoRowsMax = undoRowsMax;
     world.disks.set(this.name, this.disk);
+    world.ids.set(this.name, new Set());
     if (planned.address !== undefined) world.addresses.set(this.name, planned.address);
   }
 
@@ -266,7 +271,6 @@ export class Machine implements Receiver {
     // A loss during a rebuild can leave no rows at all, which is the same as an empty directory.
     this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
     this.#world.coverage.count(`restart-${fate}`);
-    this.#world.onLoss();
     this.#world.log(() => `the folder of ${this.name} is ${fate === "copy" ? "the old copy" : fate} now`);
   }
 
@@ -284,7 +288,6 @@ export class Machine implements Receiver {
   flipBits(records: number | readonly string[]): number {
     if (!this.#world.mayLoseData(this.name)) return 0;
     this.#hitWhileOpening = true;
-    this.#world.onLoss();
     return this.disk.flipBits(records, (count) => this.#prng.below(count));
   }
 
@@ -336,7 +339,7 @@ export class Machine implements Receiver {
   retire(): void {
     this.crash();
     this.mayGo(this.id);
-    this.disk.isRetired = true;
+    this.disk.retire();
     this.#world.recomputeFates();
   }
 
@@ -454,10 +457,12 @@ export class Machine implements Receiver {
     const clock = this.clock.startTime(count === 0, (isLost) => this.#world.lifetimes.start(name, isLost));
     this.#world.lifetimes.watch(name, clock);
     checkOpening(this.#world, this, { rebuilt, healed }, fate, this.#hitWhileOpening);
+    this.disk.damage.isRecent = this.#hitWhileOpening || this.disk.damage.size > 0;
     const lostSomething = this.disk.damaged;
     this.disk.damaged = false;
     const options = { ...replicaLimits(this.#world.plan.settings), ...this.#ownOptions(random) };
     const replica = new Replica(data.forReplica, options, random, clock.now(), clock.time);
+    this.#world.ids.get(name)!.add(replica.self.id);
     const view = data.observe(replica, clock);
     this.#world.onStarted?.(replica);
     this.#world.streams.watch(name, replica);
@@ -491,6 +496,7 @@ export class Machine implements Receiver {
         transport: { send },
         onEvent: (event) => {
           if (event.kind === "id-renewed") this.id = event.id;
+          this.#world.ids.get(name)!.add(replica.self.id);
           if (event.kind === "id-renewed" && this.isLeaving) this.mayGo(event.id);
           if (event.kind === "members-changed") this.#remember(replica);
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
