@@ -59,7 +59,9 @@ export interface Batch {
   readonly hasDeltas: boolean;
   /** It suits every peer at the same position. */
   readonly isShared: boolean;
-  /** Set if an entry is missing because its record is damaged. */
+  /** An entry is missing, because the disk has lost it. */
+  readonly hasGap: boolean;
+  /** Set if that was not known yet. */
   readonly damage: DamagedRecordError | undefined;
 }
 
@@ -106,7 +108,8 @@ export class PushLog {
     const whole = [...collected.entries.values()];
     const context = contextFor(this.#store, whole, recent);
     const entries = takesDeltas ? withDeltas(whole, context) : whole;
-    return { entries, context, end, hasDeltas: entries.some((entry, i) => entry !== whole[i]), isShared, damage: collected.damage };
+    const { hasGap, damage } = collected;
+    return { entries, context, end, hasDeltas: entries.some((entry, i) => entry !== whole[i]), isShared, hasGap, damage };
   }
 
   #limitFrom(position: number): number {
@@ -120,6 +123,7 @@ export class PushLog {
 /** The entries of one push, one per key. */
 class Collected {
   readonly entries = new Map<EntryKey, WireEntry & { readonly gone: Dot[] }>();
+  hasGap = false;
   damage: DamagedRecordError | undefined;
   readonly #store: Store;
   readonly #entriesMax: number;
@@ -135,6 +139,7 @@ class Collected {
   add({ key, gone }: LoggedChange): boolean {
     const known = this.entries.get(key);
     const record = known?.record ?? this.#recordOf(key);
+    this.hasGap ||= record === undefined;
     if (record === undefined) return true;
     this.#gone += gone.length;
     this.#bytes += DOT_BYTES * gone.length + (known === undefined ? key.length + record.length : 0);
@@ -148,7 +153,8 @@ class Collected {
 
   #recordOf(key: EntryKey): Uint8Array | undefined {
     try {
-      return this.#store.wireEntry(key, []).record;
+      // An entry without its lost value would look like a deletion.
+      return this.#store.quarantine.isQuarantined(key) ? undefined : this.#store.wireEntry(key, []).record;
     } catch (error) {
       if (!(error instanceof DamagedRecordError)) throw error;
       this.damage = error;

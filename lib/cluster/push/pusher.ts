@@ -335,7 +335,7 @@ export class Pusher {
   #push(to: string, stream: PushStream, batch: Batch, { monotonicMs }: Now): Output[] {
     const { entries, context, end, damage } = batch;
     const outputs = damage === undefined ? [] : [damageFound(damage)];
-    if (damage !== undefined) stream.skipTo(end, monotonicMs);
+    if (batch.hasGap) stream.skipTo(end, monotonicMs);
     const gap = this.#gapToAnnounce(stream, monotonicMs);
     if (entries.length === 0 && gap === undefined) {
       stream.acknowledged = end;

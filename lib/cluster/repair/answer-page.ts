@@ -131,6 +131,8 @@ export class Page {
 
   #send(key: EntryKey, dot: Dot, isGone: boolean): void {
     this.#workLeft--;
+    // Named with the key's entry, an older deletion would seem to have removed the lost value too.
+    if (isGone && this.#store.quarantine.isQuarantined(key)) return;
     const at = this.#keys.get(key);
     if (at !== undefined) {
       // The dot may still have been live when an earlier step read the entry.

@@ -23,6 +23,7 @@ export interface VerifiedRepair {
   /** The peer explicitly listed every deletion that was new to this node. */
   readonly namesDeletions: boolean;
   readonly lost: Extras["lost"];
+  readonly doubted?: Extras["doubted"];
 }
 
 export class Finish {
@@ -59,6 +60,9 @@ export class Finish {
 
   #join(nothingDropped: boolean): boolean {
     if (this.#parts === undefined) {
+      // The peer's context has the predecessors of lost writes, also of keys that this node has never held.
+      const { lost = [], doubted = [] } = this.#verified;
+      for (const [key, mark] of [...lost, ...doubted]) this.#store.quarantine.doubt(key, mark);
       // A single range of the peer's context may fill all our gaps, so the work is measured on the difference of the contexts.
       const rest = this.#verified.theirs.partsOutside(this.#store.context.clone(), this.#rangesMax);
       this.#parts = { rest, next: rest.next() };
@@ -72,10 +76,11 @@ export class Finish {
 }
 
 /** What the last page says about values that this node no longer holds. Losses that are too many to name stay unaccounted, so the peer drops nothing. */
-export function accountOf({ tally: { gone }, quarantine }: Store): Pick<Extras, "gone" | "lost"> {
-  if (quarantine.size === 0) return { gone };
+export function accountOf({ tally: { gone }, quarantine }: Store): Pick<Extras, "gone" | "lost" | "doubted"> {
+  const doubted = quarantine.openDoubts(LOST_BYTES_MAX);
+  if (quarantine.size === 0) return { gone, doubted };
   const lost = quarantine.marks(LOST_BYTES_MAX);
-  return lost === undefined ? { gone: Math.max(0, gone - quarantine.size) } : { gone, lost };
+  return lost === undefined ? { gone: Math.max(0, gone - quarantine.size), doubted } : { gone, lost, doubted };
 }
 
 /** The last page, already merged, and the peer's complete context. */

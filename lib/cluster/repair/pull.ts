@@ -273,7 +273,8 @@ export class Pull {
 
   #beginFinish(drops: Context): void {
     const { theirs, answer } = this.#last!;
-    const verified = { drops, theirs, namesDeletions: this.#requests.namesDeletions, lost: answer.extras?.lost };
+    const { lost, doubted } = answer.extras ?? {};
+    const verified = { drops, theirs, namesDeletions: this.#requests.namesDeletions, lost, doubted };
     this.#finish = new Finish(this.#store, verified, this.#options.stepRangesMax);
   }
 

@@ -21,6 +21,7 @@ import { ContextRows } from "../rows/context-rows.ts";
 import { encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
 import { contentOf, replacedBy, withExpiry, type PlannedWrite } from "./local-write.ts";
 import { Policies } from "../policy/names.ts";
+import { policyOf } from "../policy/stored.ts";
 import { Quarantine } from "./quarantine.ts";
 import { RemovalGuard, RotationGuard } from "./guards.ts";
 import { checkJoinCapacity } from "./capacity.ts";
@@ -117,7 +118,7 @@ export class Store {
     this.recentRemovals = this.#live.recentRemovals;
     this.foreignRows = new IndexCursor(this.#overlay);
     this.floor = new SweepFloor(this.#overlay, this);
-    this.touches = new TouchState(this.#overlay, options.budget);
+    this.touches = new TouchState(this.#overlay, this.quarantine, options.budget);
     if (options.history === "keep") this.keepHistory();
   }
 
@@ -202,6 +203,7 @@ export class Store {
   put(key: EntryKey, input: LocalWrite, nowMs: number, before = this.read(key)): Change {
     const planned = this.planWrite(key, input, nowMs, before);
     const observed = this.#known(replacedBy(planned));
+    const unseen = input.observed !== undefined && observed.some((dot) => !this.context.has(dot));
     const dot = this.#issueDot(key, observed, nowMs);
     const stamp = writtenAt(input.writtenMs, this.stamps.latest);
     const { contentType, value } = contentOf(planned, dot, stamp);
@@ -211,6 +213,8 @@ export class Store {
     const siblings = write(before, observed, sibling);
     const record = this.#apply(key, before, siblings, [dot]);
     if (input.touches === undefined && this.history?.isMerging !== false) this.touches.onOverwritten(key, before, observed, sibling);
+    // A value that merges with the old ones does not end them.
+    if (unseen && policyOf(sibling) === undefined) this.touches.onEndedDots(observed, "overwritten", nowMs);
     return { key, before, after: siblings, dot, entry: { key, record, gone: observed } };
   }
 
@@ -230,7 +234,9 @@ export class Store {
     const record = this.#apply(key, before, siblings, [dot]);
     const copies = expiredIn(before, siblings, nowMs);
     this.recentDeletions.add(dot, key, copies);
-    if (!isReplaced) this.touches.onDeleted(key, remove(before, dotsOf(siblings)), nowMs, unseen);
+    if (!isReplaced) this.touches.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
+    if (unseen && observedByCaller === undefined) this.touches.onLostDeleted(key, nowMs);
+    else if (unseen) this.touches.onEndedDots(observed, "deleted", nowMs);
     const gone = [...observed, ...copies.filter((copy) => !includesDot(observed, copy)), dot];
     return { key, before, after: siblings, dot, entry: { key, record, gone } };
   }

@@ -7,6 +7,7 @@
  *   deleted     the copy is deleted too
  *   replaced    the new value stays and gets the later of the two expiries; the copy is removed
  *   expired     the copy stays, because another node touched it in time
+ *   damaged     the copy stays, because what replaced the original may have been this very copy, which a disk has lost
  *
  * Concurrent values that are shown merged, or whose writes left the TTL alone, must expire together. When a merge leaves them with
  * different deadlines, each is touched to the one that wins (lib/core/data/ttl-version.ts).
@@ -17,7 +18,7 @@
 import { shareOf, type StoreBudget } from "./budget.ts";
 import type { Change, LocalWrite, MergeOutcome } from "./change.ts";
 import type { Context } from "../data/context.ts";
-import { includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
+import { dotKey, includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { isExpired, sameSiblings, dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { prefixEnd, DELETED, OVERWRITTEN, type EntryKey } from "../data/layout.ts";
 import type { Overlay } from "../rows/overlay.ts";
@@ -31,6 +32,8 @@ import { compareStamps, type Stamp } from "../data/time.ts";
 import { ByteReader, ByteWriter, NAME_BYTES_MAX } from "../data/codec.ts";
 import type { StorageKey } from "../ports.ts";
 import { readPastDamage } from "../rows/walk.ts";
+import { RESERVED } from "../data/reserved-keys.ts";
+import type { Quarantine } from "./quarantine.ts";
 import type { WireEntry } from "../wire/message.ts";
 import { nameWithTouch, type Touched } from "../data/touched.ts";
 
@@ -46,28 +49,40 @@ export class TouchState {
   /** Two lists, because overwrites are frequent and would evict the deletions. */
   readonly #deleted: EndedValues;
   readonly #overwritten: EndedValues;
+  readonly #quarantine: Quarantine;
 
-  constructor(overlay: Overlay, budget?: StoreBudget) {
+  constructor(overlay: Overlay, quarantine: Quarantine, budget?: StoreBudget) {
+    this.#quarantine = quarantine;
     // Four times its share, because keys are spread unevenly and an evicted one is forgotten.
     const max = Math.min(ENDED_KEYS_MAX, shareOf(budget, 4 * ENDED_KEYS_MAX));
     this.#deleted = new EndedValues(overlay, DELETED, max);
     this.#overwritten = new EndedValues(overlay, OVERWRITTEN, max);
   }
 
-  /** `namesUnseen`: the client's version token names writes that have not arrived, and one may have given the value a TTL. */
-  onDeleted(key: EntryKey, deleted: Siblings, nowMs: number, namesUnseen = false): void {
-    // The TTL may have been removed here, and extended elsewhere.
-    for (const value of deleted) if ((namesUnseen || hasHadTtl(value)) && !isExpired(value, nowMs)) this.#deleted.add(key, value.stamp);
-    // Such a write may be the value itself. All that is known of its timestamp is that it came before the deletion.
-    if (namesUnseen) this.#deleted.add(key, { ms: Math.max(0, nowMs - 1), tick: 0 });
+  onDeleted(key: EntryKey, deleted: Siblings, nowMs: number): void {
+    for (const value of deleted) if (this.#needsRecord(key, value) && !isExpired(value, nowMs)) this.#deleted.add(key, value.stamp);
+  }
+
+  /** A client has deleted values that the disk had lost. All that is known of them is that they came before the deletion. */
+  onLostDeleted(key: EntryKey, nowMs: number): void {
+    this.#deleted.add(key, { ms: Math.max(0, nowMs - 1), tick: 0 });
+  }
+
+  /**
+   * Records ended values by the dots of their originals, where a timestamp is unknown or would also end a value that stays. For example,
+   * a version token may name writes that have not arrived, and spare a newer one.
+   */
+  onEndedDots(dots: readonly Dot[], how: "deleted" | "overwritten", nowMs: number): void {
+    for (const dot of dots) (how === "deleted" ? this.#deleted : this.#overwritten).add(keyOfDot(dot), { ms: nowMs, tick: 0 });
   }
 
   /** `observed`: which of the values the write has removed. */
   onOverwritten(key: EntryKey, before: Siblings, observed: readonly Dot[], written: Sibling): void {
     for (const value of before) {
-      if (!hasHadTtl(value) || !includesDot(observed, value.dot) || !replaces(written, value)) continue;
+      if (!this.#needsRecord(key, value) || !includesDot(observed, value.dot) || !replaces(written, value)) continue;
       // A timestamp from a clock that is ahead would count against the new value too.
       if (compareStamps(value.stamp, written.stamp) < 0) this.#overwritten.add(key, value.stamp);
+      else this.onEndedDots([originalOf(value)], "overwritten", written.stamp.ms);
     }
   }
 
@@ -75,10 +90,23 @@ export class TouchState {
   hasEnded(key: EntryKey, stamp: Stamp): boolean {
     return this.#deleted.has(key, stamp) || this.#overwritten.has(key, stamp);
   }
+
+  /** Whether a client has ended this very value. Of each key's ended values that were here, only the latest is known. */
+  hasNamed(key: EntryKey, value: Sibling): boolean {
+    const original = keyOfDot(originalOf(value));
+    const isValue = (ended: Stamp | undefined): boolean => ended !== undefined && compareStamps(ended, value.stamp) === 0;
+    return [this.#deleted, this.#overwritten].some((list) => isValue(list.latestOf(key)) || list.latestOf(original) !== undefined);
+  }
+
+  /** Whether the value could also vanish without a client. A TTL counts that was removed here, because it may be extended elsewhere. */
+  #needsRecord(key: EntryKey, value: Sibling): boolean {
+    return ttlOf(value).version > 0 || this.#quarantine.mayHaveLost(key);
+  }
 }
 
-function hasHadTtl(value: Sibling): boolean {
-  return ttlOf(value).version > 0;
+/** Stands for a write in a list of keys. No client's key has this form. */
+function keyOfDot({ incarnation, counter }: Dot): EntryKey {
+  return `${RESERVED}u${dotKey(incarnation, counter)}`;
 }
 
 /** A value that merges with the old one, such as an increment, does not replace it. */
@@ -94,6 +122,7 @@ export interface TouchedStore {
   readonly context: Context;
   readonly incarnation: Incarnation | undefined;
   readonly touches: TouchState;
+  readonly quarantine: Quarantine;
   readonly recentRemovals: RecentRemovals;
   put(key: EntryKey, input: LocalWrite, nowMs: number): Change;
   remove(key: EntryKey, observed: readonly Dot[], nowMs: number, isReplaced: boolean): Change | undefined;
@@ -113,6 +142,8 @@ export function touchesIn(key: EntryKey, before: Siblings, after: Siblings, here
   const isOrphan = (copy: Sibling): boolean =>
     here.context.has(originalOf(copy)) && !before.some((sibling) => sameDot(originalOf(sibling), originalOf(copy)));
   const orphans = copies.filter(isOrphan);
+  // After `SET k v` and `EXPIRE k 60`, a disk may lose the copy. The store then looks exactly as after `SET k v` and `DEL k`.
+  if (here.quarantine.mayHaveLost(key)) return { copies, outlived: orphans.filter((copy) => here.touches.hasNamed(key, copy)) };
   const expired = orphans.filter((copy) => mayHaveExpired(key, copy, here));
   return { copies, outlived: orphans.filter((copy) => !expired.includes(copy) || wasReplaced(key, copy, expired, before, here)) };
 }
@@ -146,9 +177,9 @@ export function touchesDeletedBy(
   return outlived.length === 0 ? undefined : { copies: outlived, outlived };
 }
 
-function mayHaveExpired(key: EntryKey, copy: Sibling, here: TouchedStore): boolean {
+function mayHaveExpired(key: EntryKey, copy: Sibling, { context, touches }: TouchedStore): boolean {
   const { expiringSince } = copy.touched!;
-  return expiringSince !== undefined && here.context.has(expiringSince) && !here.touches.hasEnded(key, copy.stamp);
+  return expiringSince !== undefined && context.has(expiringSince) && !touches.hasEnded(key, copy.stamp) && !touches.hasNamed(key, copy);
 }
 
 /** Whether another value replaced the original. `together`: the values touched along with it, which are therefore concurrent. */
@@ -209,6 +240,7 @@ function resolve(outcome: MergeOutcome, { copies, outlived }: ArrivedTouches, he
     left = [];
   }
   // Recorded as a deletion, this would later also count against an extension of an older value that stays.
+  if (resolvesCopies && others.length > 0) here.touches.onEndedDots(outlived.map(originalOf), "overwritten", nowMs);
   const removed = left.length === 0 ? undefined : here.remove(key, left, nowMs, others.length > 0);
   if (removed !== undefined) changes.push(removed);
   here.touches.unsent.push(...changes);
@@ -286,8 +318,12 @@ export class EndedValues {
 
   /** Whether a value with this timestamp or a later one has ended. */
   has(key: EntryKey, stamp: Stamp): boolean {
-    const ended = (this.#stamps ??= this.#read()).get(key);
+    const ended = this.latestOf(key);
     return ended !== undefined && compareStamps(stamp, ended) <= 0;
+  }
+
+  latestOf(key: EntryKey): Stamp | undefined {
+    return (this.#stamps ??= this.#read()).get(key);
   }
 
   #read(): Map<EntryKey, Stamp> {

@@ -68,6 +68,8 @@ export interface Extras {
   readonly gone?: number | undefined;
   /** In the same page: the keys whose value the sender's disk has lost (lib/core/store/quarantine.ts). */
   readonly lost?: ReadonlyMap<EntryKey, Mark> | undefined;
+  /** In the same page: the keys that it serves, although it lacks writes that a disk has lost. */
+  readonly doubted?: ReadonlyMap<EntryKey, Mark> | undefined;
   /** In a repair request: the sender can fetch a large context in pages (lib/cluster/repair/dot-pages.ts). */
   readonly readsDotPages?: boolean | undefined;
   /** In the last page for such a request: its context is only a subset, but has each writer's highest dot. */
@@ -165,7 +167,7 @@ export const REPORT_BYTES_MAX = 32 * 1024;
 /** A context with more incarnations and gaps would add over 3 KB to a ping. */
 export const SEEN_RANGES_MAX = 256;
 
-/** The keys and marks in `lost`: a few thousand. */
+/** The keys and marks in `lost`, and in `doubted`: a few thousand. */
 export const LOST_BYTES_MAX = 128 * 1024;
 
 export const RECEIPTS_MAX = 256;
@@ -235,21 +237,8 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   refusedBytes: { number: 119, write: (writer, bytes) => writer.uint32(bytes), read: (reader) => reader.uint32() },
   holdMs: { number: 125, write: (writer, ms) => writer.varint(ms), read: (reader) => reader.varint(HOLD_MS_MAX) },
   deflates: { number: 126, write: (writer, does) => writer.uint8(does ? 1 : 0), read: (reader) => reader.uint8() === 1 },
-  lost: {
-    number: 51,
-    write(writer, marks) {
-      writer.varint(marks.size);
-      for (const [key, mark] of marks) {
-        writer.bytes(bytesOfChars(key));
-        writer.bytes(encodeMark(mark));
-      }
-    },
-    read(reader) {
-      const readPair = () => [keyOfRow(reader.bytes(reader.left)), decodeMark(reader.bytes(reader.left))] as const;
-      if (reader.left > 2 * LOST_BYTES_MAX) throw malformed("too many lost keys");
-      return new Map(Array.from({ length: reader.varint(reader.left) }, readPair));
-    },
-  },
+  lost: { number: 51, write: writeMarks, read: readMarks },
+  doubted: { number: 56, write: writeMarks, read: readMarks },
   channels: {
     number: 112,
     write(writer, channels) {
@@ -296,6 +285,20 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
     read: (reader) => ({ version: reader.varint(Number.MAX_SAFE_INTEGER), text: reader.text(REPORT_BYTES_MAX) }),
   },
 };
+
+function writeMarks(writer: ByteWriter, marks: ReadonlyMap<EntryKey, Mark>): void {
+  writer.varint(marks.size);
+  for (const [key, mark] of marks) {
+    writer.bytes(bytesOfChars(key));
+    writer.bytes(encodeMark(mark));
+  }
+}
+
+function readMarks(reader: ByteReader): ReadonlyMap<EntryKey, Mark> {
+  const readPair = () => [keyOfRow(reader.bytes(reader.left)), decodeMark(reader.bytes(reader.left))] as const;
+  if (reader.left > 2 * LOST_BYTES_MAX) throw malformed("too many lost keys");
+  return new Map(Array.from({ length: reader.varint(reader.left) }, readPair));
+}
 
 const BY_NUMBER = new Map(Object.entries(FIELDS).map(([name, field]) => [field.number, { name, field }]));
 

@@ -6,12 +6,19 @@ import { EndedValues, TouchState } from "../../../lib/core/store/touches.ts";
 import { Overlay } from "../../../lib/core/rows/overlay.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createSibling } from "../../support/states.ts";
+import { Context } from "../../../lib/core/data/context.ts";
+import { Quarantine } from "../../../lib/core/store/quarantine.ts";
 
 const at = (ms: number) => ({ stamp: { ms, tick: 0 }, expiresAtMs: 1_000 });
 const dot = { incarnation: "aaaaaaaa", counter: 1 };
 
+function createState(budget?: StoreBudget): TouchState {
+  const overlay = new Overlay(createMemoryStorage());
+  return new TouchState(overlay, new Quarantine(overlay, new Context(), () => undefined), budget);
+}
+
 test("a value deleted before its expiry is recorded by timestamp, and an expired one is not", (t) => {
-  const deletions = new TouchState(new Overlay(createMemoryStorage()));
+  const deletions = createState();
   deletions.onDeleted("k", [createSibling(dot, at(5)), createSibling(dot, at(7)), createSibling(dot, { stamp: { ms: 9, tick: 0 } })], 999);
   t.deepEqual(
     [5, 7, 8].map((ms) => deletions.hasEnded("k", { ms, tick: 0 })),
@@ -26,7 +33,7 @@ test("a value deleted before its expiry is recorded by timestamp, and an expired
 test("a store and a partition remember as many deletions as the guarantees state", (t) => {
   const remembered = [undefined, 64, 256].map((partitions) => {
     const budget = partitions === undefined ? undefined : new StoreBudget(partitions, 1);
-    const touches = new TouchState(new Overlay(createMemoryStorage()), budget);
+    const touches = createState(budget);
     const keys = Array.from({ length: 17_000 }, (_, i) => `k${i}`);
     for (const key of keys) touches.onDeleted(key, [createSibling(dot, at(1))], 0);
     return keys.filter((key) => touches.hasEnded(key, { ms: 1, tick: 0 })).length;
@@ -55,7 +62,7 @@ test("only the most recent deletions are kept, also across a restart", async (t)
 });
 
 test("overwrites evict no deletion, and those of one key evict no other", (t) => {
-  const touches = new TouchState(new Overlay(createMemoryStorage()), new StoreBudget(256, 1));
+  const touches = createState(new StoreBudget(256, 1));
   const overwrite = (key: string, ms: number) =>
     touches.onOverwritten(key, [createSibling(dot, at(ms))], [dot], createSibling(dot, at(ms + 1)));
   const known = () => ["deleted", "overwritten"].filter((key) => touches.hasEnded(key, at(1).stamp));
@@ -65,4 +72,14 @@ test("overwrites evict no deletion, and those of one key evict no other", (t) =>
   t.deepEqual(known(), ["deleted", "overwritten"]);
   for (let n = 0; n < 1_000; n++) overwrite(`k${n}`, 1);
   t.deepEqual(known(), ["deleted"]);
+});
+
+test("overwrites with tokens from other nodes evict no deletion", (t) => {
+  const touches = createState(new StoreBudget(256, 1));
+  touches.onEndedDots([dot], "deleted", 1);
+  for (let counter = 2; counter < 1_000; counter++) touches.onEndedDots([{ ...dot, counter }], "overwritten", counter);
+  t.deepEqual(
+    [1, 2, 999].map((counter) => touches.hasNamed("k", createSibling({ ...dot, counter }))),
+    [true, false, true],
+  );
 });

@@ -346,3 +346,45 @@ test("a deletion whose token has seen the first TTL holds, although its node has
   nodes.converge();
   t.deepEqual([nodes.shown(0), nodes.shown(1)], [undefined, undefined]);
 });
+
+test("a deletion with a token from the node that extended the value holds after the old deadline", async (t) => {
+  const nodes = await Placement.create(2, "latest");
+  const setTtl = (ttlMs: number) => nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
+  nodes.put(1, "session", { expiresAtMs: nodes.nowMs + 30_000 });
+  nodes.converge();
+  setTtl(900_000);
+  nodes.nowMs += 45_000;
+  nodes.apply(0, { write: undefined, observed: nodes.observedDots(1) });
+  setTtl(900_000);
+  nodes.converge();
+  t.deepEqual([nodes.shown(0), nodes.shown(1)], [undefined, undefined]);
+});
+
+test("a value that a deletion's token has spared can be extended, also after the next split", async (t) => {
+  const nodes = await Placement.create(2, "latest");
+  const token = nodes.put(1, "old");
+  nodes.nowMs += 100;
+  nodes.put(0, "newer", { expiresAtMs: nodes.nowMs + 30_000 });
+  nodes.nowMs += 100;
+  nodes.apply(0, { write: undefined, observed: token });
+  nodes.converge();
+  nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 900_000 } });
+  nodes.nowMs += 45_000;
+  nodes.sweep(0);
+  nodes.converge();
+  t.deepEqual([nodes.shown(0)?.value, nodes.shown(1)?.value], ["newer", "newer"]);
+});
+
+for (const end of ["is deleted", "expires"])
+  test(`a value that was replaced before it arrived stays away if its successor ${end}, also after a restart`, async (t) => {
+    const nodes = await Placement.create(2, "latest");
+    const observed = nodes.put(1, "session", { expiresAtMs: nodes.nowMs + 30_000 });
+    nodes.put(0, "revoked", { observed, expiresAtMs: nodes.nowMs + 2_000 });
+    if (end === "is deleted") nodes.apply(0, { write: undefined });
+    nodes.nowMs += 5_000;
+    nodes.sweep(0);
+    nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 900_000 } });
+    await nodes.reopen(0);
+    nodes.converge();
+    t.deepEqual([nodes.shown(0), nodes.shown(1)], [undefined, undefined]);
+  });
