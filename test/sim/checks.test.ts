@@ -151,11 +151,17 @@ test("detects an operation that no client requested, and an early expiry", async
   fixture.store.put("a", { contentType: "", value: Buffer.from("1"), expiresAtMs: 0 }, EPOCH_MS);
   t.is(fixture.world.failure?.check, "order-of-operations");
 
-  const early = await createFixture();
-  early.view.submit([{ key: "a", observed: undefined, records: [] }]);
-  early.store.put("a", { contentType: "", value: Buffer.from("1"), expiresAtMs: EPOCH_MS + 5_000 }, EPOCH_MS);
-  early.store.sweep(EPOCH_MS + 6_000, 10, EPOCH_MS);
-  t.is(early.world.failure?.check, "swept-early");
+  // The check of lifetimes allows for a difference between the nodes' times.
+  for (const [ttlMs, check] of [
+    [1_000, "swept-early"],
+    [60_000, "removed-too-soon"],
+  ] as const) {
+    const early = await createFixture();
+    early.view.submit([{ key: "a", observed: undefined, records: [] }]);
+    early.store.put("a", { contentType: "", value: Buffer.from("1"), expiresAtMs: EPOCH_MS + ttlMs }, EPOCH_MS);
+    early.store.sweep(EPOCH_MS + ttlMs + 1_000, 10, EPOCH_MS);
+    t.is(early.world.failure?.check, check);
+  }
 });
 
 test("only writes that were known solely to a lost disk become uncertain", async (t) => {

@@ -34,8 +34,8 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "touch-after-overwrite",
     name: "a touch resurrects a value that was overwritten before a restart",
     file: "lib/core/store/touches.ts",
-    find: " || this.#overwritten.has(key, stamp)",
-    replace: "",
+    find: "this.#overwritten.add(key, value.stamp)",
+    replace: "continue",
   },
   {
     plan: "quick-empty-return",
@@ -270,8 +270,8 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     replace: "if (false) this.replaced(",
   },
   {
-    plan: "touch-removes-ttl",
-    name: "the checks take the removal of a TTL for a replacement",
+    plan: "touch-of-a-field",
+    name: "the checks take the change of a field's TTL for a replacement",
     file: "lib/sim/checks/touches.ts",
     find: "if (by.sibling !== undefined && write === writeOf(by.sibling)) continue;",
     replace: "",

@@ -11,8 +11,8 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
   {
     name: "the deletion of a value before its expiry is not recorded",
     file: "lib/core/store/touches.ts",
-    find: "this.#deleted.has(key, stamp) || ",
-    replace: "",
+    find: "this.#deleted.add(key, value.stamp)",
+    replace: "continue",
   },
   {
     name: "a write that has seen a value does not replace its touched copies",

@@ -233,8 +233,7 @@ export class StoreObserver {
       this.#merging = true;
       try {
         const outcome = merge();
-        if (copies.length > 0 && !isOfCollection(key))
-          this.#world.touches.checkMerged(this.#node, key, copies, latestOf(outcome.after, nowMs));
+        if (copies.length > 0) this.#world.touches.checkMerged(this.#node, key, copies, latestOf(outcome.after, nowMs));
         return outcome;
       } finally {
         this.#merging = false;
@@ -315,7 +314,7 @@ export class StoreObserver {
     if (sibling !== undefined && sibling.touched === undefined) this.#checkStamp(sibling);
     if (sibling !== undefined) this.#world.lifetimes.issue(this.#node, sibling, this.#clock.now().wallMs);
     if (this.#sweeping) this.#checkSweep(before, siblings);
-    else if (!isOfCollection(key)) this.#checkTouches(record, before, siblings);
+    else this.#checkTouches(record, before, siblings);
     this.#world.log(() => {
       const what = sibling === undefined ? (this.#sweeping ? "sweeps" : "deletes") : "writes";
       return `${this.#node} ${what} ${key} as ${this.#name(dot)}, having seen ${observed.map((seen) => this.#name(seen)).join(" ") || "nothing"}`;

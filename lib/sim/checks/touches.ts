@@ -9,6 +9,7 @@ import { dotKey, includesDot, type Dot, type DotKey } from "../../core/data/dot.
 import { isExpired, latestOf, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { keyFromBytes, type EntryKey } from "../../core/data/layout.ts";
 import { compareStamps } from "../../core/data/time.ts";
+import { policyOf } from "../../core/policy/stored.ts";
 import type { Excuse } from "../excuses.ts";
 import type { Events } from "../events.ts";
 import type { Shares } from "../shares.ts";
@@ -16,7 +17,6 @@ import type { NodeClock } from "../world/clock.ts";
 import type { Disk } from "../world/disk.ts";
 import type { Losses } from "../world/losses.ts";
 import type { Ledger, WriteRecord } from "./ledger.ts";
-import { isMerging } from "./merging.ts";
 
 /** The part of the world that these checks need. */
 interface World {
@@ -143,7 +143,7 @@ export class Touches {
 
   /** Those that have taken effect. A write under a merge policy includes the values that it replaces, so they may be shown. */
   #endingsOf(write: DotKey): Ending[] {
-    const endings = this.#endings.get(write)?.filter(({ by }) => by.sibling === undefined || !isMerging(by.key)) ?? [];
+    const endings = this.#endings.get(write)?.filter(({ by }) => by.sibling === undefined || policyOf(by.sibling) === undefined) ?? [];
     return endings.filter(({ by }) => by.state === "durable" && !this.#world.mayDiscard(by.dot));
   }
 
