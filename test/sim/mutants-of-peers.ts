@@ -62,7 +62,7 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   {
     name: "cluster identity: a first node that lost its folder is not readmitted",
     file: "lib/cluster/membership/cluster-identity.ts",
-    find: "one.isAlone && (one.isNew || other.knowsYourAddress)",
+    find: "one.isAlone && (one.isNew || one.knowsYou || other.knowsYourAddress)",
     replace: "one.isAlone && other.isJoining",
     faults: ["different-peers", "restart-empty"],
   },
@@ -71,5 +71,11 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     file: "lib/cluster/membership/pinger.ts",
     find: "if (!this.isCompared(ping)) return false;",
     replace: "if (!this.isCompared(ping) || peer === this.#membership.peers()[0]) return false;",
+  },
+  {
+    name: "cluster identity: a spoke stays apart from a hub that crashed before it saved the spoke",
+    file: "lib/cluster/membership/cluster-identity.ts",
+    find: " || one.knowsYou || ",
+    replace: " || ",
   },
 ];

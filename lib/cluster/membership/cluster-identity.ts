@@ -16,7 +16,8 @@ export type Verdict = "together" | "apart" | "not-yet";
 
 /**
  * The first line that applies decides. Without names or a shared id, two nodes are together if one has no id yet, or if each has the other
- * in its flags or as a member. So are they if one has drawn its id alone since it started, and is empty or at a member's address.
+ * in its flags or as a member. So are they if one has drawn its id alone since it started, and is empty, at a member's address, or has the
+ * other as a member. A hub that crashes just after a spoke's first ping does not know that spoke.
  */
 export function judge(a: Claim, b: Claim): Verdict {
   const either = (holds: (one: Claim, other: Claim) => boolean): boolean => holds(a, b) || holds(b, a);
@@ -25,7 +26,7 @@ export function judge(a: Claim, b: Claim): Verdict {
   if (either((one, other) => one.isJoining && !one.listsYou && !other.isJoining)) return "not-yet";
   if (either((one) => one.ids.length === 0)) return "together";
   if ((a.listsYou && b.listsYou) || (a.knowsYou && b.knowsYou)) return "together";
-  if (either((one, other) => one.isAlone && (one.isNew || other.knowsYourAddress))) return "together";
+  if (either((one, other) => one.isAlone && (one.isNew || one.knowsYou || other.knowsYourAddress))) return "together";
   return "apart";
 }
 

@@ -41,6 +41,7 @@ const TABLE: readonly [situation: string, Claim, Claim, Verdict][] = [
   ["alone and empty", claim([X], { isAlone: true, isNew: true }), claim([Y]), "together"],
   ["alone at a member's address", claim([X], { isAlone: true }), claim([Y], { knowsYourAddress: true }), "together"],
   ["alone with data elsewhere", claim([X], { isAlone: true }), claim([Y], { listsYou: true }), "apart"],
+  ["alone, and its member has not saved it", claim([X], { isAlone: true, knowsYou: true }), claim([Y]), "together"],
   ["one wrong address", claim([X], { listsYou: true, knowsYourAddress: true }), claim([Y], { isNew: true }), "apart"],
 ];
 
