@@ -182,8 +182,8 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "deadline-of-lost-member",
     name: "the checks let no deadline wait for a lost member",
     file: "lib/sim/checks/collections.ts",
-    find: " && !awaitsMembers",
-    replace: "",
+    find: "= awaitsMembers ?",
+    replace: "= false ?",
   },
   {
     plan: "twin-primaries",

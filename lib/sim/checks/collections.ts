@@ -111,9 +111,15 @@ export function checkNoLeftovers(world: World, machines: readonly Machine[]): vo
   const awaitsMembers = machines.some(
     ({ running }) => running!.node.primary?.route === "here" && running!.kv.stores.storeOf(KEY).quarantine.hasLostMembers(KEY),
   );
+  const isGuessing = machines.every(({ running }) => running!.clock.time.isGuessed) && machines.some(({ clock }) => clock.offsetMs !== 0);
   for (const { name, store } of holdersOf(world, machines, KEY)) {
     const isEmpty = dotsByMember(store)?.every((dots) => dots === "") === true;
-    if (isEmpty && !awaitsMembers && store.reader.range(COLLECTION_ROWS, prefixEnd(COLLECTION_ROWS), 1).rows.length > 0)
+    const excuse = awaitsMembers ? "only-copy-lost" : isGuessing ? "removal-waits" : undefined;
+    if (
+      isEmpty &&
+      world.shares.judges("leftover-kept", excuse) &&
+      store.reader.range(COLLECTION_ROWS, prefixEnd(COLLECTION_ROWS), 1).rows.length > 0
+    )
       world.fail("wrong-members", `${name} keeps rows of an empty collection`);
   }
 }

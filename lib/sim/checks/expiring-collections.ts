@@ -15,11 +15,13 @@ import type { Store } from "../../core/store/store.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world/world.ts";
 import type { Node } from "../../cluster/node/node.ts";
+import type { MachineClock, NodeClock } from "../world/clock.ts";
 
 /** The part of a simulated machine that the clients and checks of collections use. */
 export interface Machine {
   readonly name: string;
-  readonly running: { readonly kv: NodeKv; readonly node: Node } | undefined;
+  readonly clock: MachineClock;
+  readonly running: { readonly kv: NodeKv; readonly node: Node; readonly clock: NodeClock } | undefined;
   whenAwake(task: () => void): void;
 }
 
