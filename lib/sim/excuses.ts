@@ -18,7 +18,7 @@ export const EXCUSES = {
   "later-value": "It is also lost if the old deadline passes at a node that has had a later value of the key.",
 
   // Time
-  "time-guessed": "A TTL or a lock can end early or late if it runs while a node guesses the time after a reboot.",
+  "time-guessed": "A TTL or a lock can end early or late if it runs while a node guesses the time, as after a reboot.",
   "clocks-agree": "So it can if the clocks agree on another time, and the cluster follows them.",
   "time-delayed": "A node that took its time from a delayed message can be off by that delay.",
   "removal-waits": "Expired values can stay on the disk until the time is confirmed, or while a site's hubs are full.",

@@ -65,6 +65,9 @@ export class Lifetimes {
   }
 
   watch(node: string, clock: NodeClock): void {
+    // Once the cluster has been misled, a right clock no longer tells its time.
+    const differs = (other: NodeClock): boolean => Math.abs(other.errorMs - clock.errorMs) > AGREE_MS;
+    if (this.#misled !== undefined && clock.time.isGuessed && [...this.#clocks.values()].some(differs)) this.#lost.add(node);
     this.#clocks.set(node, clock);
   }
 
@@ -127,7 +130,9 @@ export class Lifetimes {
     const ofCluster = this.#misled !== undefined && lifetime.setMs <= this.#misled.untilMs ? this.#misled.excuse : undefined;
     // However wrong a time is, the error cancels out at the process that has set the TTL, until its time steps.
     const hasSameTime = lifetime.setBy === this.#clocks.get(node) && lifetime.setBy.steppedMs < lifetime.setMs;
-    if (!this.#world.shares.judges(check, hasSameTime ? undefined : (ofCluster ?? lifetime.excuse ?? ofNode))) return;
+    // A read is one kind of case, whether it shows the value or not.
+    const kind = check === "removed-too-soon" ? check : "ttl-read";
+    if (!this.#world.shares.judges(kind, hasSameTime ? undefined : (ofCluster ?? lifetime.excuse ?? ofNode))) return;
     const leftMs = lifetime.setMs + lifetime.ttlMs - this.#world.events.trueMs;
     const wrongMs = check === "shown-too-long" ? -leftMs : leftMs;
     this.#world.coverage.count(check === "shown-too-long" ? "lived" : "ended");
