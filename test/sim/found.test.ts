@@ -2,7 +2,7 @@
 import { readdirSync } from "node:fs";
 import test from "ava";
 import { HISTORY, POINT } from "../../lib/core/data/layout.ts";
-import { generatePlan, generateYoungPlan, type PlanLimits } from "../../lib/sim/generate/generate.ts";
+import { generatePlan, generateYoungPlan, withoutExpiry, type PlanLimits } from "../../lib/sim/generate/generate.ts";
 import type { Plan } from "../../lib/sim/plan.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 import { longTest } from "../support/long.ts";
@@ -43,7 +43,8 @@ test("a ring's node whose only listed peer goes for good never leaves without a 
 });
 
 test.serial("a copy that was filled before a restart may lag while the node fills its other copies", async (t) => {
-  const { failure, transcript } = await simulate(generateYoungPlan(210_080_015, { ring: true }), { transcript: true });
+  const plan = generateYoungPlan(210_080_015, { ring: true });
+  const { failure, transcript } = await simulate({ ...plan, operations: plan.operations.map(withoutExpiry) }, { transcript: true });
   t.is(failure, undefined);
   const situation = [
     "n1 → n2 partition 3: repair-answer with k1",

@@ -295,7 +295,7 @@ function hasExpiry(seed: number, chosen: ReadonlySet<FaultName>): boolean {
   return seed >= 3_000 || !chosen.has("restart-twin");
 }
 
-function withoutExpiry(operation: PlannedOperation): PlannedOperation {
+export function withoutExpiry(operation: PlannedOperation): PlannedOperation {
   return { ...operation, parts: operation.parts.map((part) => ({ ...part, ttlMs: 0 })) };
 }
 
