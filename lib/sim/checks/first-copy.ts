@@ -18,6 +18,11 @@ interface Debt {
 
 const debts = new WeakMap<Disk, Debt>();
 
+/** The folder has been replaced, and with it the mark that named the source. */
+export function forgetFirstCopy(disk: Disk): void {
+  debts.delete(disk);
+}
+
 /** For a node without a ring. Call this at each start. */
 export function watchFirstCopy(world: World, name: string, replica: Replica) {
   const { disks, ledger } = world;

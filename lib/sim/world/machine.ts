@@ -29,6 +29,7 @@ import { Disk } from "./disk.ts";
 import { applyLoss } from "./fates.ts";
 import { traceEvent } from "./trace.ts";
 import type { Network, Receiver } from "./network.ts";
+import { forgetFirstCopy } from "../checks/first-copy.ts";
 import { watchReadiness } from "../checks/readiness.ts";
 import { isInMemory } from "../generate/may-stop.ts";
 import { checkOpening } from "../checks/opening.ts";
@@ -268,6 +269,7 @@ export class Machine implements Receiver {
     if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
     if (!this.#world.mayLoseData(this.name) || !applyLoss(this, fate, other, this.#prng)) return;
     this.#hasBrokenRecord ||= fate === "broken-record";
+    if (fate === "empty" || fate === "copy" || fate === "twin") forgetFirstCopy(this.disk);
     // A loss during a rebuild can leave no rows at all, which is the same as an empty directory.
     this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
     this.#world.coverage.count(`restart-${fate}`);
