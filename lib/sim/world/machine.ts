@@ -395,6 +395,10 @@ export class Machine implements Receiver {
     return this.isAwake && !isDelayed && !this.disk.isOverSize && this.disk.state === "well";
   }
 
+  get hasCrashed(): boolean {
+    return this.#generation > 1;
+  }
+
   get isAwake(): boolean {
     return this.isRunning && this.#world.events.nowMs >= this.#pausedUntilMs;
   }
