@@ -24,13 +24,11 @@ function upAt({ running }: Machine, answered = false): string[] {
 
 /** Until the first fault, nodes must meet before the next ping round, whatever order they started in. */
 export function expectMeeting(world: World, machines: readonly Machine[]): void {
-  const { nodes, faults, settings, primary } = world.plan;
+  const { nodes, faults, settings } = world.plan;
   const allListPeers = nodes.every(({ peers }) => new Set(peers.map(machineAt)).size >= nodes.length - 1);
   const startedMs = Math.max(...nodes.map(({ startMs }) => startMs));
   const dueMs = startedMs + 2 * FIRST_PING_MS + FRAMES * (settings.linkMs + Math.max(0, settings.gatherMs));
-  // Voters are also killed in the middle of a catch-up, which no plan lists.
-  const mayFail = primary?.voters !== undefined || faults.some(({ atMs }) => atMs <= dueMs);
-  if (startedMs === 0 || mayFail || !allListPeers) return;
+  if (startedMs === 0 || faults.some(({ atMs }) => atMs <= dueMs) || !allListPeers) return;
   world.events.at(dueMs, () => {
     // The kill of a voter in the middle of its catch-up is a fault that no plan lists.
     if (machines.some(({ hasCrashed }) => hasCrashed)) return;
