@@ -46,6 +46,7 @@ const ROUNDS_END = 60;
 
 /** A repair may deliver a value that expired long ago. Its receiver needs another tick and a disk write to remove it. */
 const NEXT_SWEEP_MS = 2_000;
+const SWEEP_STEPS_MAX = 30;
 
 /** Equal data may come before the election. On slow disks that takes up to 20 syncs, and the admission of the voters 10 more. */
 const SETTLING_SYNCS = 30;
@@ -160,9 +161,16 @@ async function converge(world: World, machines: readonly Machine[], checkSliding
   return rounds;
 }
 
+/** A short push queue paces the sweep, so it gets more time for as long as it removes values. */
 async function awaitSweep(world: World, checked: readonly Machine[]): Promise<void> {
-  await run(world, world.events.nowMs + NEXT_SWEEP_MS);
-  if (world.failure === undefined) checkSwept(world, checked);
+  const { events } = world;
+  const check = (): void => checkSwept(world, checked);
+  for (let steps = 0; steps < SWEEP_STEPS_MAX; steps++) {
+    await run(world, events.nowMs + NEXT_SWEEP_MS);
+    if (world.passes(check) || world.failure !== undefined) return;
+    if (events.nowMs - world.lastChangeMs >= NEXT_SWEEP_MS) break;
+  }
+  check();
 }
 
 /** With pages of one byte, every entry is deferred as large. Each page then scans the rest, which takes seconds in such small, slow steps. */

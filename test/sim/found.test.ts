@@ -313,3 +313,12 @@ longTest("a paused primary confirms no write whose second copy its successor has
   t.true(...compared(coverage.of("writes-discarded"), ">", 0));
   t.true(...compared(coverage.of("unknown-outcome"), ">", 0));
 });
+
+for (const [seed, title] of [
+  [1_800_000_000_240, "the rest of an empty collection stays while the time is a guess"],
+  [1_800_000_000_290, "an emptied node owes nothing to the source of its old folder"],
+  [1_810_000_000_225, "a sweep may take its time behind a short push queue"],
+] as const)
+  longTest(title, async (t) => {
+    t.is((await simulate(generatePlan(seed))).failure, undefined);
+  });
