@@ -82,10 +82,6 @@ export class PeerStreams {
     }
   }
 
-  closeAll(): void {
-    for (const socket of this.#open.keys()) socket.destroy();
-  }
-
   async #upgrade(incoming: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     const { app, meter, idleMs } = this.#options;
     const outgoing = new MeteredResponse(incoming);

@@ -34,8 +34,6 @@ export interface Http2Server {
   beginShutdown(): void;
   /** Aborts the responses in progress for the matching requests. */
   cut(matches: (incoming: Http2Request) => boolean): void;
-  /** Destroys the remaining sessions. */
-  end(): void;
 }
 
 /** Concurrent requests per connection. */
@@ -46,6 +44,9 @@ const LAST_STREAM = 2 ** 31 - 1;
 
 /** A request that arrives later after the first GOAWAY is refused, which tells its client that it may be repeated. */
 const ROUND_TRIP_MS_MAX = 500;
+
+/** For the client to read the last response. A socket that is closed earlier answers further frames with a reset, which discards it. */
+const LINGER_MS = 1_000;
 
 /** gRPC clients keep their connection between calls, and reconnect after a GOAWAY. */
 const IDLE_MS = 300_000;
@@ -133,6 +134,8 @@ export function createHttp2(options: Http2Options): Http2Server {
     take(first, socket) {
       // Only HTTP/1.1 and Redis clients close their side and keep reading.
       socket.allowHalfOpen = false;
+      // After a GOAWAY, Node ends its side and waits for the client's end without a limit. It may also have stopped reading by then.
+      socket.once("finish", () => setTimeout(() => socket.destroy(), LINGER_MS).unref());
       socket.pause().unshift(first);
       // Some clients send the preface without having negotiated h2 in the TLS handshake.
       if ("encrypted" in socket) (socket as TLSSocket).alpnProtocol = "h2";
@@ -149,9 +152,6 @@ export function createHttp2(options: Http2Options): Http2Server {
     },
     cut(matches) {
       for (const { req, stream } of open) if (matches(req)) stream.close(constants.NGHTTP2_CANCEL);
-    },
-    end() {
-      for (const session of sessions.keys()) session.destroy();
     },
   };
 }
