@@ -12,6 +12,7 @@ import type { Transactions } from "../../core/transactions/transactions.ts";
 import type { WatchNotes } from "./transactions/watch-notes.ts";
 import type { Channels } from "./pubsub/channels.ts";
 import type { Counters } from "./counters.ts";
+import type { ClientPause } from "./client-pause.ts";
 import type { Cursors } from "./cursors.ts";
 import type { KeyEvents } from "./pubsub/key-events.ts";
 import type { RecentPops } from "./recent-pops.ts";
@@ -43,6 +44,7 @@ export interface CommandContext {
   readonly pops: RecentPops;
   readonly counters: Counters;
   readonly cursors: Cursors;
+  readonly pause: ClientPause;
   readonly refusals: Refusals;
   readonly channels: Channels;
   readonly keyEvents: KeyEvents;
@@ -100,6 +102,8 @@ export interface Blocking {
   pop(store: CommandContext, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply>;
   /** Has every client look at its keys again, because they may have moved. */
   recheck(): void;
+  /** Call when a node polls for its results again. Its clients may have been passed over meanwhile. */
+  offerAgain(): void;
   /** Ends every wait with an error, now and from now on. */
   stop(): void;
 }

@@ -20,6 +20,7 @@ import { createChannels, type CountSubscribers, type Publication } from "./pubsu
 import { checkArity, runRouted, type CommandContext } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
 import { Counters } from "./counters.ts";
+import { ClientPause } from "./client-pause.ts";
 import { Cursors } from "./cursors.ts";
 import { argumentsIn } from "./databases.ts";
 import { createKeyEvents } from "./pubsub/key-events.ts";
@@ -65,7 +66,7 @@ export interface CommandRunner {
    * Answers `Source.runCommands` of another node. Rejects with `elsewhere`, having written nothing, unless this node stores the keys.
    * A blocking command only waits with a `signal`, which must abort when the other node stops waiting for the answer.
    */
-  runForwarded(request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>;
+  runForwarded(request: Uint8Array, signal?: AbortSignal, isAway?: () => boolean): Promise<Uint8Array>;
 }
 
 export function createCommandRunner({
@@ -89,14 +90,14 @@ export function createCommandRunner({
     ...{ keyspace, replication, routed: fetchingFirst(createCommandRouting(keyspace), keyspace), watchNotes: new WatchNotes(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
     ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors: new Cursors() },
-    ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },
+    ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs, pause: new ClientPause() },
     ...{ valueBytesMax, nodeCommands: new Map(), onBulkDeletion, refusals: new Refusals(nowMs, log) },
   };
   return {
     store,
-    async runForwarded(request, signal) {
+    async runForwarded(request, signal, isAway) {
       if (isTurnOver()) await nextTurn();
-      return runForwarded(signal === undefined ? store : { ...store, client: { ...THIS_PROCESS, signal } }, request);
+      return runForwarded(signal === undefined ? store : { ...store, client: { ...THIS_PROCESS, signal, isAway } }, request);
     },
     roleFor(name) {
       const effect = COMMANDS.get(name.toUpperCase())?.effect;

@@ -4,6 +4,8 @@ export interface Requester {
   readonly address?: string;
   /** Ends the client's waits. Without it, a blocking command does not wait. */
   readonly signal: AbortSignal | undefined;
+  /** Only for another node: it is not waiting for results just now, so it may be frozen or cut off. */
+  readonly isAway?: (() => boolean) | undefined;
   /** Whether no reply can reach the client, so that a read may stop. A client that has closed its side may still be reading. */
   readonly isGone: () => boolean;
   /**

@@ -19,7 +19,7 @@ import { mapListing, mapReceipt, mapSnapshot, mapWhy, sentValue, withoutVersion,
 
 export interface HolderDeps {
   readonly stores: Pick<PartitionStores, "partitions" | "partitionOf" | "isServing">;
-  readonly primary: Pick<Primary, "handOver"> | undefined;
+  readonly primary: Pick<Primary, "handOver" | "route"> | undefined;
   readonly kv: NodeKv;
 }
 
@@ -49,7 +49,7 @@ export class Holder {
   }
 
   async run<C extends KeyCall>(call: C, client: Requester = THIS_PROCESS): Promise<ResultOf<C>> {
-    const run = () => this.#run(call, client.signal) as Promise<ResultOf<C>>;
+    const run = () => this.#run(call, client) as Promise<ResultOf<C>>;
     const { gate } = this.#node!.keyspace;
     if (call.method === "hand-over") return run();
     const result = await gate.confirming(isWrite(call) ? client : "read", run);
@@ -73,6 +73,17 @@ export class Holder {
     };
   }
 
+  /** Call when another node has begun a poll. */
+  onPoll(): void {
+    this.#node?.runner.store.blocking.offerAgain();
+  }
+
+  /** Runs a step in which this node may give up its role as the primary. */
+  pausingClients<T>(handOver: () => Promise<T>): Promise<T> {
+    const hasMoved = (): boolean => this.#deps.primary?.route !== "here";
+    return hasMoved() || this.#node === undefined ? handOver() : this.#node.runner.store.pause.around(handOver, hasMoved);
+  }
+
   /** Call when the partitions of this node may have changed. */
   onRoutes(): void {
     for (const [watcher, partitions] of this.#watches) {
@@ -82,7 +93,7 @@ export class Holder {
     }
   }
 
-  async #run(call: KeyCall, signal: AbortSignal | undefined): Promise<ResultOf<KeyCall>> {
+  async #run(call: KeyCall, { signal, isAway }: Requester): Promise<ResultOf<KeyCall>> {
     const { local, runner } = this.#node!;
     switch (call.method) {
       case "read":
@@ -92,10 +103,10 @@ export class Holder {
         return mapReceipt(await target.write(call.operations.map(toKeyOperation), call.options), sentValue);
       }
       case "commands":
-        return runner.runForwarded(call.request, call.mayBlock ? signal : undefined);
+        return runner.runForwarded(call.request, call.mayBlock ? signal : undefined, isAway);
       case "hand-over":
         if (this.#deps.primary === undefined) throw new ConcordError("elsewhere", "it runs without a primary");
-        return this.#deps.primary.handOver(call.to);
+        return this.pausingClients(() => this.#deps.primary!.handOver(call.to));
       case "why":
         return mapWhy(await local.why(call.key), senderFor({ omitsLargeCollections: true }));
       case "holders":

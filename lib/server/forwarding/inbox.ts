@@ -82,7 +82,9 @@ export class Inbox {
     if (call.method === "poll") {
       const mailbox = this.#mailboxOf(call.session);
       if (this.#isStopping && mailbox.isEmpty) throw refusal(STOPPING);
-      return mailbox.poll(sender.signal!);
+      const notices = mailbox.poll(sender.signal!);
+      this.#deps.holder.onPoll();
+      return notices;
     }
     if (this.#isStopping) throw refusal(STOPPING);
     if (!this.#deps.gate.isOpen) throw refusal("it is starting");
@@ -111,7 +113,7 @@ export class Inbox {
   async #begin(mailbox: Mailbox, task: number, call: KeyCall, sender: Requester): Promise<void> {
     const cancel = new AbortController();
     mailbox.tasks.set(task, () => cancel.abort());
-    const work = this.#deps.holder.run(call, { ...sender, signal: cancel.signal }).then((result) => {
+    const work = this.#deps.holder.run(call, { ...sender, signal: cancel.signal, isAway: mailbox.isAway }).then((result) => {
       if (this.#isStopping && call.method === "commands" && call.mayBlock && wasUnblocked(result as Uint8Array)) throw refusal(STOPPING);
       return result;
     });

@@ -1,4 +1,5 @@
 /** The holder's side of a session: its running tasks, and the notices that wait for the next poll. */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { POLL_MS, type Notice } from "./calls.ts";
 
 /** A session ends if its node does not poll for this long. */
@@ -21,6 +22,7 @@ export class Mailbox {
   readonly #notices: Notice[] = [];
   #bytes = 0;
   #wake: (() => void) | undefined;
+  #openPolls = 0;
 
   constructor(onClosed: () => void) {
     this.#onClosed = onClosed;
@@ -35,6 +37,8 @@ export class Mailbox {
     return this.tasks.size === 0 && this.#notices.length === 0;
   }
 
+  readonly isAway = (): boolean => this.#openPolls === 0;
+
   add(notice: Notice): void {
     this.#bytes += bytesOf(notice);
     // The changes of one write batch share a response.
@@ -44,7 +48,10 @@ export class Mailbox {
   /** Resolves with the next notices, or with none after a while. `hangUp` aborts if the poller's connection closes. */
   async poll(hangUp: AbortSignal): Promise<Notice[]> {
     this.#expiry.refresh();
-    if (this.#notices.length === 0) {
+    this.#openPolls++;
+    // Even a poll that has notices stays open for a turn, or the clients of a node with a busy watch would never get a job.
+    if (this.#notices.length > 0) await nextTurn();
+    else {
       const close = (): void => this.close();
       const timer = setTimeout(() => this.wake(), POLL_MS);
       this.wake();
@@ -55,6 +62,7 @@ export class Mailbox {
       // The wait must not shorten the pause that the poller's results outlast.
       this.#expiry.refresh();
     }
+    this.#openPolls--;
     let count = 0;
     let bytes = 0;
     while (count < this.#notices.length && bytes < RESPONSE_BYTES) bytes += bytesOf(this.#notices[count++]!);

@@ -43,8 +43,8 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
     ms < primary.options.failoverMs ? onStall() : expireConnections(`was paused for ${(ms / 1000).toFixed(1)} s`),
   );
   oldRequests.watcher = { check: pauses.check, onRefused: (why) => deps.log.write("warn", `refused an old write: ${why}`) };
-  const { forwarding, servers, router, inbox } = createForwarding(deps, options, ONE_PARTITION, (holder, client) => {
-    const finder = new PrimaryServers({ primary, replica, holder, client, onStall });
+  const { forwarding, servers, router, inbox, holder } = createForwarding(deps, options, ONE_PARTITION, (own, client) => {
+    const finder = new PrimaryServers({ primary, replica, holder: own, client, onStall });
     return { servers: finder, router: new PrimaryRouter(primary, finder) };
   });
   let assembled: Assembled | undefined;
@@ -94,7 +94,8 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
       return primary.route === "wait";
     },
     async retire() {
-      await primary.retire();
+      await (hasPeers() ? holder.pausingClients(() => primary.retire()) : primary.retire());
+      await assembled?.runner.store.pause.ended;
       if (primary.route === "forward") await inbox.finish();
     },
     drain() {
