@@ -12,7 +12,7 @@ import { untilInterrupted } from "../cli/interrupt.ts";
 import { printable } from "../cli/terminal.ts";
 import { readTtl } from "../cli/write-flags.ts";
 
-const FORWARDED = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const;
+const FORWARDED = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
 const GROUP_POLL_MS = 50;
 const KILL_AFTER_MS = 5_000;
 /** The node runs, but cannot decide at present, as on the minority side of a partition. */
@@ -96,7 +96,7 @@ function windowsWord(word: string): string {
 /** Resolves with the exit code that a shell would report. */
 async function runWith({ signal }: Lock, [program, ...args]: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
   if (signal.aborted) return EXIT.lockLost;
-  // In a group of its own, a signal also reaches the command's children. But such a group could not use the terminal.
+  // In a session of its own, a signal also reaches the command's children. But such a session could not use the terminal.
   const hasGroup = process.platform !== "win32" && process.stdin.isTTY !== true;
   const options = { stdio: "inherit", env, detached: hasGroup } as const;
   // Only the shell of Windows can start a .cmd file, such as npm.
@@ -107,11 +107,7 @@ async function runWith({ signal }: Lock, [program, ...args]: readonly string[], 
   let wasSignalled = false;
   const send = (name: NodeJS.Signals): void => {
     wasSignalled = true;
-    try {
-      process.kill(hasGroup ? -child.pid! : child.pid!, name);
-    } catch {
-      // It has already ended.
-    }
+    for (const target of hasGroup ? groupsOf(child.pid!).map((group) => -group) : [child.pid!]) kill(target, name);
   };
   // A terminal sends Ctrl-C and Ctrl-\ to the command itself.
   const forward = (name: NodeJS.Signals): void => {
@@ -133,7 +129,7 @@ async function runWith({ signal }: Lock, [program, ...args]: readonly string[], 
       });
     });
     // A shell dies of a signal at once, while its worker finishes a step. What a command leaves behind by itself is not waited for.
-    if (hasGroup && wasSignalled) while (isRunning(child.pid!)) await sleep(GROUP_POLL_MS);
+    if (hasGroup && wasSignalled) while (groupsOf(child.pid!).length > 0) await sleep(GROUP_POLL_MS);
     return exitCode;
   } finally {
     clearTimeout(timer);
@@ -142,22 +138,30 @@ async function runWith({ signal }: Lock, [program, ...args]: readonly string[], 
   }
 }
 
-/** Zombies do not count, because the first process of a container may never collect them. */
-function isRunning(group: number): boolean {
+/** Returns false if the process or group has ended. */
+function kill(target: number, signal: NodeJS.Signals | 0): boolean {
   try {
-    process.kill(-group, 0);
-  } catch (error) {
-    // macOS answers EPERM for zombies, and Linux for a process of another user.
-    if (process.platform !== "linux" || (error as NodeJS.ErrnoException).code !== "EPERM") return false;
+    return process.kill(target, signal);
+  } catch {
+    return false;
   }
-  return process.platform !== "linux" || readdirSync("/proc").some((pid) => /^\d+$/.test(pid) && liveGroupOf(pid) === group);
 }
 
-function liveGroupOf(pid: string): number | undefined {
+/**
+ * The process groups that still run in the session of this leader. `timeout` and shells with job control start groups of their own, which
+ * only Linux lists. Zombies do not count, because the first process of a container may never collect them.
+ */
+function groupsOf(leader: number): number[] {
+  if (process.platform !== "linux") return kill(-leader, 0) ? [leader] : [];
+  const processes = readdirSync("/proc").flatMap((pid) => (/^\d+$/.test(pid) ? (statusOf(pid) ?? []) : []));
+  return [...new Set(processes.filter(({ state, session }) => session === leader && state !== "Z").map(({ group }) => group))];
+}
+
+function statusOf(pid: string): { readonly state: string; readonly group: number; readonly session: number } | undefined {
   try {
-    // The state, the parent and the group follow the program's name.
-    const [, state, group] = /.*\) (\S) \d+ (\d+)/s.exec(readFileSync(`/proc/${pid}/stat`, "utf8"))!;
-    return state === "Z" ? undefined : Number(group);
+    // The state, the parent, the group and the session follow the program's name.
+    const [, state, group, session] = /.*\) (\S) \d+ (\d+) (\d+)/s.exec(readFileSync(`/proc/${pid}/stat`, "utf8"))!;
+    return { state: state!, group: Number(group), session: Number(session) };
   } catch {
     return undefined;
   }

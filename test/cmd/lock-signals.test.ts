@@ -12,9 +12,9 @@ import { temporaryFolder } from "../support/teardown.ts";
 
 /** After a signal it writes `signalled`, and ends when `finish` exists. */
 const WORKER = `const fs = require("node:fs");
-  for (const name of ["SIGTERM", "SIGQUIT"]) process.on(name, () => fs.writeFileSync("signalled", ""));
+  for (const name of ["SIGTERM", "SIGQUIT", "SIGUSR2"]) process.on(name, () => fs.writeFileSync("signalled", ""));
   setInterval(() => fs.existsSync("finish") && process.exit(), 20);
-  fs.writeFileSync("pids", process.pid + " " + process.ppid);`;
+  fs.writeFileSync("pids", process.pid + " " + process.env.SHELL_PID);`;
 
 function isRunning(pid: number): boolean {
   try {
@@ -24,11 +24,11 @@ function isRunning(pid: number): boolean {
   }
 }
 
-async function startJob(t: ExecutionContext, ending: string) {
+async function startJob(t: ExecutionContext, ending: string, wrapper = "") {
   const [nodes, folder] = await Promise.all([startSteadyVoters(t), temporaryFolder(t)]);
   const node = nodes[0];
   writeFileSync(join(folder, "worker.cjs"), WORKER);
-  const job = `ulimit -c 0; cd ${folder}; ${process.execPath} worker.cjs & until test -s pids; do sleep 0.1; done; ${ending}`;
+  const job = `ulimit -c 0; cd ${folder}; export SHELL_PID=$$; ${wrapper} ${process.execPath} worker.cjs & until test -s pids; do sleep 0.1; done; ${ending}`;
   const child = spawn(process.execPath, [...MAIN, "lock", "k", `--node=${node.url}`, "--", "sh", "-c", job], {
     cwd: ROOT,
     stdio: "ignore",
@@ -42,12 +42,15 @@ async function startJob(t: ExecutionContext, ending: string) {
   return { nodes, node, folder, child, exited, worker, shell };
 }
 
-for (const [signal, exitCode] of [
-  ["SIGTERM", 143],
-  ["SIGQUIT", 131],
+// `timeout` puts the worker into a process group of its own.
+for (const [signal, exitCode, wrapper] of [
+  ["SIGTERM", 143, ""],
+  ["SIGQUIT", 131, ""],
+  ["SIGTERM", 143, "timeout 600"],
+  ["SIGUSR2", 140, "timeout 600"],
 ] as const)
-  testOnLinux(`after ${signal}, the lock is renewed until the worker has ended`, async (t) => {
-    const { nodes, node, folder, child, exited, shell } = await startJob(t, "wait");
+  testOnLinux(`after ${signal}, the lock is renewed until the worker has ended${wrapper && `, also under ${wrapper}`}`, async (t) => {
+    const { nodes, node, folder, child, exited, shell } = await startJob(t, "wait", wrapper);
     child.kill(signal);
     await until("the shell to die", () => existsSync(join(folder, "signalled")) && !isRunning(shell), nodes);
     let leftMs = Infinity;
@@ -59,7 +62,7 @@ for (const [signal, exitCode] of [
   });
 
 testOnLinux("after a lost lock, a worker that ignores SIGTERM is killed", async (t) => {
-  const { node, exited, worker } = await startJob(t, "wait");
+  const { node, exited, worker } = await startJob(t, "wait", "timeout 600");
   await node.command("DEL k");
   t.deepEqual([await exited, isRunning(worker)], [[76, null], false]);
 });
