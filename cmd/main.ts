@@ -9,7 +9,7 @@ import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { defineCommand, runCommand, type CommandDef } from "citty";
 import { HELP_FLAG } from "./cli/arguments.ts";
 import type { Command, Terminal } from "./cli/command.ts";
-import { loadEnvFiles } from "./cli/env-file.ts";
+import { doubtsAboutVariables, loadEnvFiles } from "./cli/env-file.ts";
 import { environmentName, readVariable, unknownVariables } from "./cli/environment.ts";
 import { ConcordError } from "../lib/core/errors.ts";
 import { fileError, systemError } from "../lib/core/system-errors.ts";
@@ -187,6 +187,7 @@ async function dispatch(name: string, argv: readonly string[]): Promise<void> {
  * loads all commands. So a short-lived command checks only the variables that resemble its own flags.
  */
 async function warnOfUnknownVariables({ flags }: Command, isServer: boolean): Promise<void> {
+  if (isServer) for (const doubt of doubtsAboutVariables(env, flags)) stderr.write(`${prefix}: ${doubt}\n`);
   const known = [...flags, "node"];
   const suspects = (): string[] =>
     unknownVariables(env, known).filter((name) => isServer || suggest(name.replace("CONCORD_", ""), flags) !== undefined);

@@ -8,7 +8,7 @@
 import { readFileSync, statSync } from "node:fs";
 import { isUtf16, notUtf8 } from "../../lib/core/json/text.ts";
 import { fileError } from "../../lib/core/system-errors.ts";
-import { environmentName } from "./environment.ts";
+import { environmentName, type Environment } from "./environment.ts";
 import { usageFailure } from "./exit.ts";
 
 type Warn = (message: string) => void;
@@ -62,6 +62,16 @@ function* doubtsAbout(name: string, value: string, isRepeated: boolean, flags: r
   if (/\$[{A-Z_]|^~\//.test(value))
     yield `is taken as it is written, because $NAME and ~ are not expanded: write the full value of ${name}`;
   if (isRepeated) yield `replaces an earlier line with ${name}: keep one line, and separate the items of a list with commas`;
+}
+
+/** systemd and Docker read such a file themselves. They keep a comment behind a value, and pass on any name. Values may be secrets. */
+export function* doubtsAboutVariables(env: Environment, flags: readonly string[]): Generator<string> {
+  for (const [name, value = ""] of Object.entries(env)) {
+    const flag = /^concord[_.-]/i.test(name) && !name.startsWith("CONCORD_") ? flagMeantBy(name, flags) : undefined;
+    if (flag !== undefined) yield `the variable ${name} is ignored: for the flag --${flag}, write ${environmentName(flag)}=value`;
+    if (name.startsWith("CONCORD_") && /\s#/.test(value))
+      yield `the text from # on is part of the value of ${name}: if it is a comment, move it to a line of its own`;
+  }
 }
 
 /** Concord reads these for programs that were written for other stores. */

@@ -17,6 +17,9 @@ export interface StopRequest {
 }
 
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
+/** Scripts that rotate logs send these. By default the first opens Node's debugger, and the second ends the process. */
+const IGNORED = ["SIGUSR1", "SIGUSR2"] as const;
+const ignore = (): void => undefined;
 /** Longer than npm needs to forward a signal, and shorter than a deliberate second Ctrl-C. */
 const FORCE_AFTER_MS = 500;
 
@@ -41,6 +44,7 @@ export function listenForStop(onForce: () => void): StopRequest {
   const onDisconnect = (): void => requestStop("the process that started it has ended");
   for (const signal of SIGNALS) process.on(signal, onSignal);
   process.on("SIGHUP", onHangup);
+  for (const signal of IGNORED) process.on(signal, ignore);
   if (process.channel !== undefined) process.on("disconnect", onDisconnect);
   // npm forwards SIGTERM only to the shell that runs the script, and that shell exits without passing it on.
   const isNpmStart = process.env["npm_lifecycle_event"] === "start" && process.env["npm_package_name"] === "concord";
@@ -55,6 +59,7 @@ export function listenForStop(onForce: () => void): StopRequest {
       clearInterval(parentPoll);
       for (const signal of SIGNALS) process.off(signal, onSignal);
       process.off("SIGHUP", onHangup);
+      for (const signal of IGNORED) process.off(signal, ignore);
       process.off("disconnect", onDisconnect);
     },
   };

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { devNull } from "node:os";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { loadEnvFiles } from "../../cmd/cli/env-file.ts";
+import { doubtsAboutVariables, loadEnvFiles } from "../../cmd/cli/env-file.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 
 async function load(t: ExecutionContext, text: string | Buffer) {
@@ -86,4 +86,15 @@ test("any other spelling of a flag's variable gets a warning, and other programs
   ])
     t.deepEqual((await load(t, `${name}=tokens`)).warnings, [warning], name);
   t.deepEqual((await load(t, "PORT=1\nNODE_OPTIONS=\nhttps_proxy=")).warnings, []);
+});
+
+test("variables that systemd has read from such a file get warnings too, without their values", (t) => {
+  const env = { CONCORD_DATA: "/vol # big disk", concord_token_file: "secret", CONCORD_ID: "n#1", data: "x # y", concordance: "1" };
+  t.deepEqual(
+    [...doubtsAboutVariables(env, ["data", "token-file", "id"])],
+    [
+      "the text from # on is part of the value of CONCORD_DATA: if it is a comment, move it to a line of its own",
+      "the variable concord_token_file is ignored: for the flag --token-file, write CONCORD_TOKEN_FILE=value",
+    ],
+  );
 });

@@ -193,3 +193,11 @@ test.serial("a folder in use is reported in one line with exit code 4, and a por
     `concord serve: port ${port} is taken already: stop the program that listens there, or choose another port`,
   ]);
 });
+
+testOnLinux("the signals of a script that rotates logs neither end a node nor open its debugger", async (t) => {
+  const node = await new NodeProcess(t, await freePort(), {}).start();
+  for (const signal of ["SIGUSR1", "SIGUSR2"]) process.kill(node.pid, signal);
+  await node.client.put("after", 1);
+  t.like(await node.end("SIGTERM"), { code: 0 });
+  t.notRegex(node.lines.join("\n"), /debugger|inspector/i);
+});
