@@ -305,8 +305,7 @@ function render(examination: Examination, findings: readonly Finding[], output: 
       printable(name),
       printable(address),
       via === undefined ? state : `${state} via ${printable(via)}`,
-      reads,
-      writes,
+      ...[reads, writes].map((access) => (access === "closed" ? "needs a token" : access)),
       certificateUntil ?? "-",
     ],
     diskFreeBytes === undefined ? "-" : bytesText(diskFreeBytes),
@@ -315,6 +314,7 @@ function render(examination: Examination, findings: readonly Finding[], output: 
   const lines = [...wrap(printable(verdictOf(examination.cluster)), width), "", paint("bold", first), ...others];
   lines.push("", ...wrap("Reading and writing were tested without an access token, from this machine.", width));
   const sum = (kind: "redisClients" | "watches"): number => rowsOf(examination).reduce((all, row) => all + (row[kind] ?? 0), 0);
+  lines.push(...wrap("Each node reports the commands that it has refused in the last hour, but none from before its start.", width));
   lines.push(`Redis clients: ${sum("redisClients")}. Watches: ${sum("watches")}.`);
   lines.push(...agreementLines(groupOf(examination.cluster), paint), "");
   if (findings.length === 0) lines.push(paint("green", "No problems found."));

@@ -25,11 +25,13 @@ export const mayStop = createCommand({
   },
   examples: [
     ["concord may-stop --node=http://localhost:8002", "ask the node on port 8002"],
-    ["concord may-stop --wait=600 && systemctl restart concord", "restart this machine's node as soon as that is safe"],
+    ["concord may-stop --wait=600 --node=http://localhost:8001 && systemctl restart concord", "restart that node as soon as it is safe"],
   ],
   async run({ wait, ...connection }, { stdout, stderr }) {
     const untilMs = performance.now() + readWaitMs(wait);
     const reason = await withClient(connection, async (client) => {
+      // CONCORD_NODE may name another node than the one that the user is about to stop.
+      stderr.write(`asking ${client.node}\n`);
       for (let reported: string | undefined; ; await pause(POLL_MS)) {
         const why = await whyNot(client, untilMs, stderr);
         if (why === undefined || performance.now() >= untilMs) return why;

@@ -71,6 +71,7 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   await Promise.all([scene.stop(), first.stop(), second.stop()]);
   await scene.prepare("rm -r data");
   await scene.page("backups", { from: "--data" });
+  await scene.node(8001, { name: "node1", folder: scene.path("data/node1") });
   t.deepEqual(await getJson(scene, "/v1/kv/user/ada"), { name: "Ada" });
 });
 
