@@ -60,7 +60,7 @@ test("doctor probes access and reports what to fix", async (t) => {
   const found = await runCommand(doctor, [`--node=${guarded.url}`, `--token-file=${tokens}`]);
   t.is(found.exitCode, 0, found.failure);
   t.regex(found.stdout, /^guarded is up, and knows no other node\.\n/);
-  t.regex(found.stdout, /^guarded .* up +closed +closed /m);
+  t.regex(found.stdout, /^guarded .* up +needs a token +needs a token /m);
   t.regex(found.stdout, /No problems found\./);
 
   const [one] = await startCluster(t, 2, { merge: [{ prefix: "a:", policy: "union" }] });

@@ -104,8 +104,8 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "late-expired-value",
     name: "the checks allow no sweep after the last repair",
     file: "lib/sim/simulate.ts",
-    find: "await run(world, world.events.nowMs + NEXT_SWEEP_MS);",
-    replace: "",
+    find: "steps < SWEEP_STEPS_MAX",
+    replace: "steps < 0",
   },
   {
     plan: "polled-push",
