@@ -14,6 +14,6 @@ for (const [name, node] of [
 ] as const)
   test.serial(`200 stops with TLS end, and no ended connection keeps its socket, on ${name}`, async (t) => {
     const { cert, key, ca } = (await certificatesFor(t, ["localhost"])).paths("localhost");
-    const { stdout } = await promisify(execFile)(node, [...scriptOf("test/e2e/stops-child.ts"), cert, key, ca!, "200"], { cwd: ROOT });
+    const { stdout } = await promisify(execFile)(node, [...scriptOf("test/e2e/stops-child.ts"), cert, key, ca, "200"], { cwd: ROOT });
     t.is(stdout, "200 stops have ended\n");
   });
