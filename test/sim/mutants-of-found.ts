@@ -374,6 +374,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: "resolvesCopies && others.length > 0",
     replace: "false",
   },
+  {
+    plan: "undo-meets-damage",
+    name: "an undo that meets a damaged entry leaves the values that it has removed in the context",
+    file: "lib/core/history/history.ts",
+    find: "for (const { key } of entries) this.#store.read(key);",
+    replace: "",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

@@ -229,6 +229,8 @@ export class History {
     this.#saveUndoRows(point);
     const { rows, damaged, next } = readPastDamage(this.#overlay, UNDO, prefixEnd(UNDO), limit);
     const entries = rows.filter(({ value }) => isUndoRowOf(point, value)).map(decodeUndoRow);
+    // A damaged entry must stop the step before it has changed any other.
+    for (const { key } of entries) this.#store.read(key);
     const restored = entries.map(({ key, siblings }) => this.#store.restore(key, siblings));
     this.#old.clear();
     this.#removeUndoRows(rows, damaged);

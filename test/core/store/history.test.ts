@@ -7,6 +7,7 @@ import { Scrub } from "../../../lib/core/store/scrub.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { damage, inconsistencies, json, openTestStore, rowsOf, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { compared, everyOf } from "../../support/explained.ts";
+import { Rewind } from "../../../lib/cluster/primary/voters/rewind.ts";
 
 const NOW = 1_000_000;
 
@@ -179,6 +180,26 @@ test("a copy with a damaged undo row drops its point, and stays sound", async (t
   undo(copy.store);
   t.deepEqual([copy.store.history!.point, copy.store.losses, inconsistencies(copy.store)], [undefined, 1, []]);
   t.deepEqual(textsOf(copy.store, "k"), textsOf(store, "k"));
+});
+
+test("an undo that meets a damaged entry leaves no later value in the context as if it were deleted", async (t) => {
+  const copy = await restart((await createTornPair()).follower);
+  const { dot } = copy.store.read("k")[0]!;
+  damage(copy.storage, entryAt("n"), 40);
+  t.throws(() => copy.store.history!.undoSome(10), { code: "damaged" });
+  t.deepEqual([textsOf(copy.store, "k"), copy.store.context.has(dot)], [["3"], true]);
+});
+
+test("nor does a rewind", async (t) => {
+  const { primary, follower, write, push } = await createPair();
+  const theirs = primary.context.clone();
+  const [first, second] = [write("a", "1"), write("b", "1")];
+  for (const change of [first, second]) push(change);
+  const { store, storage } = await restart(follower);
+  damage(storage, entryAt("b"), 40);
+  const steps = new Rewind(store, 10, () => undefined).plan(theirs, new Context())!;
+  t.throws(() => [...steps], { code: "damaged" });
+  t.deepEqual([textsOf(store, "a"), store.context.has(first.dot), store.context.has(second.dot)], [[], false, true]);
 });
 
 test("damage drops the point and keeps the history, whether a scrub or a start finds it", async (t) => {

@@ -88,14 +88,23 @@ export class Rewind implements Mirror {
     for (const { dot, key } of this.#store.recentDeletions) if (discarded.has(dot)) this.#name(key);
     this.#store.forgetDots(replaced);
     for (const dots of this.#liveDotsIn(discarded)) {
-      const dropped = dots.flatMap((dot): MergeOutcome | [] => this.#store.drop(dot) ?? []);
-      // Left in the context, they would count as deleted.
-      this.#store.forgetDots(Context.of(dots));
+      const dropped = this.#discard(dots);
       for (const { key } of dropped) this.#name(key);
       yield dropped;
     }
     this.#store.forgetDots(discarded);
     if (!discarded.isEmpty) this.#report({ kind: "writes-discarded", writes: discarded.dotCount(), keys: [...this.#named] });
+  }
+
+  #discard(dots: readonly Dot[]): MergeOutcome[] {
+    const outcomes: (MergeOutcome | undefined)[] = [];
+    try {
+      for (const dot of dots) outcomes.push(this.#store.drop(dot));
+    } finally {
+      // Left in the context, they would count as deleted. That holds too if a damaged entry has stopped the step.
+      this.#store.forgetDots(Context.of(dots.slice(0, outcomes.length)));
+    }
+    return outcomes.filter((outcome) => outcome !== undefined);
   }
 
   #name(key: EntryKey): void {
