@@ -323,3 +323,11 @@ for (const [seed, title] of [
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed))).failure, undefined);
   });
+
+for (const [seed, title] of [
+  [1_830_000_000_038, "a new voter that waits for its source is not filled when the history begins"],
+  [1_830_000_000_057, "a handover may find no successor while a tiny push queue overflows"],
+] as const)
+  longTest(title, async (t) => {
+    t.is((await simulate(generatePlan(seed, { primary: "voters" }))).failure, undefined);
+  });

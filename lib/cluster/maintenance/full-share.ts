@@ -77,8 +77,8 @@ export class FullShare implements Share {
   #progressWithVoters(): Progress | undefined {
     const { history } = this.#replica.store;
     if (history === undefined) return undefined;
-    // Data from before the history has its own reason in completeness.ts.
-    if (!this.isEmpty && !this.#hadWaited) return { kind: "filled" };
+    // Data from before the history has its own reason in completeness.ts. A wait that began before the history goes on.
+    if (!this.isEmpty && !this.#hadWaited && this.sources.length === 0) return { kind: "filled" };
     if (history.point === undefined) return { kind: "filling", why: COPYING };
     return history.point === this.#pointWhenEmpty ? undefined : { kind: "filled" };
   }
