@@ -170,10 +170,13 @@ export class Failures {
     if (!this.#isSingle || forMs < limitMs) return;
     this.#world.shares.judges("slow-takeover", undefined);
     const changes = this.#changes;
-    events.after(
-      limitMs,
-      () => this.#changes === changes && this.#world.fail("slow-takeover", `no new primary ${limitMs} ms after ${how}`),
-    );
+    const { coverage } = this.#world;
+    const dropped = coverage.of("push-dropped");
+    events.after(limitMs, () => {
+      // The role goes only to a follower that keeps up, and behind a tiny push queue none may.
+      const hasNoSuccessor = how === "hand-over" && coverage.of("push-dropped") > dropped;
+      if (this.#changes === changes && !hasNoSuccessor) this.#world.fail("slow-takeover", `no new primary ${limitMs} ms after ${how}`);
+    });
   }
 
   /** `other`: the primary, or a follower if the victim is the primary. */
