@@ -12,7 +12,7 @@ export const EXCUSES = {
 
   // Touches
   "deadline-passed": "It returns if the old deadline had passed at A.",
-  "ending-forgotten": "It can also return if A has deleted thousands of other such keys, no longer holds the key, or has lost it to damage",
+  "ending-forgotten": "It can also return if A has deleted thousands of other such keys, no longer holds the key, or a disk damages it",
   "first-ttl-unseen": "An extension is lost if a first TTL that it had not seen runs out elsewhere.",
   "later-value": "It is also lost if the old deadline passes at a node that has had a later value of the key.",
 

@@ -161,8 +161,8 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "writes-during-first-copy",
     name: "the checks blame a first copy for the pushes that overtake it",
     file: "lib/sim/world/trace.ts",
-    find: "!wasSmall && isTooCostly",
-    replace: "isTooCostly",
+    find: "!wasSmall && !isOutgrown",
+    replace: "!isOutgrown",
   },
   {
     plan: "second-ring",
@@ -380,6 +380,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     file: "lib/core/history/history.ts",
     find: "for (const { key } of entries) this.#store.read(key);",
     replace: "",
+  },
+  {
+    plan: "two-deletions-in-doubt",
+    name: "of two deletions after damage, only the later is recorded",
+    file: "lib/core/store/touches.ts",
+    find: 'this.onEndedDots([originalOf(value)], "deleted", nowMs)',
+    replace: "this.#deleted.add(key, value.stamp)",
   },
 ];
 

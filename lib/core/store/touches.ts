@@ -60,7 +60,11 @@ export class TouchState {
   }
 
   onDeleted(key: EntryKey, deleted: Siblings, nowMs: number): void {
-    for (const value of deleted) if (this.#needsRecord(key, value) && !isExpired(value, nowMs)) this.#deleted.add(key, value.stamp);
+    for (const value of deleted) {
+      if (isExpired(value, nowMs)) continue;
+      if (this.#quarantine.mayHaveLost(key)) this.onEndedDots([originalOf(value)], "deleted", nowMs);
+      else if (hasHadTtl(value)) this.#deleted.add(key, value.stamp);
+    }
   }
 
   /** A client has deleted values that the disk had lost. All that is known of them is that they came before the deletion. */
@@ -70,7 +74,7 @@ export class TouchState {
 
   /**
    * Records ended values by the dots of their originals, where a timestamp is unknown or would also end a value that stays. For example,
-   * a version token may name writes that have not arrived, and spare a newer one.
+   * a version token may name writes that have not arrived, and spare a newer one. After damage only such exact records count.
    */
   onEndedDots(dots: readonly Dot[], how: "deleted" | "overwritten", nowMs: number): void {
     for (const dot of dots) (how === "deleted" ? this.#deleted : this.#overwritten).add(keyOfDot(dot), { ms: nowMs, tick: 0 });
@@ -78,10 +82,11 @@ export class TouchState {
 
   /** `observed`: which of the values the write has removed. */
   onOverwritten(key: EntryKey, before: Siblings, observed: readonly Dot[], written: Sibling): void {
+    const isInDoubt = this.#quarantine.mayHaveLost(key);
     for (const value of before) {
-      if (!this.#needsRecord(key, value) || !includesDot(observed, value.dot) || !replaces(written, value)) continue;
+      if (!(isInDoubt || hasHadTtl(value)) || !includesDot(observed, value.dot) || !replaces(written, value)) continue;
       // A timestamp from a clock that is ahead would count against the new value too.
-      if (compareStamps(value.stamp, written.stamp) < 0) this.#overwritten.add(key, value.stamp);
+      if (!isInDoubt && compareStamps(value.stamp, written.stamp) < 0) this.#overwritten.add(key, value.stamp);
       else this.onEndedDots([originalOf(value)], "overwritten", written.stamp.ms);
     }
   }
@@ -97,11 +102,11 @@ export class TouchState {
     const isValue = (ended: Stamp | undefined): boolean => ended !== undefined && compareStamps(ended, value.stamp) === 0;
     return [this.#deleted, this.#overwritten].some((list) => isValue(list.latestOf(key)) || list.latestOf(original) !== undefined);
   }
+}
 
-  /** Whether the value could also vanish without a client. A TTL counts that was removed here, because it may be extended elsewhere. */
-  #needsRecord(key: EntryKey, value: Sibling): boolean {
-    return ttlOf(value).version > 0 || this.#quarantine.mayHaveLost(key);
-  }
+/** The TTL may have been removed here, and extended elsewhere. */
+function hasHadTtl(value: Sibling): boolean {
+  return ttlOf(value).version > 0;
 }
 
 /** Stands for a write in a list of keys. No client's key has this form. */

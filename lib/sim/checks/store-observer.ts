@@ -230,6 +230,7 @@ export class StoreObserver {
     intercept(store, "merge", (merge, { key, record, gone }, _theirs, nowMs) => {
       this.#world.touches.onArrived(gone);
       const copies = siblingsIn(record).filter(({ dot, touched }) => touched !== undefined && !store.context.has(dot));
+      if (copies.length > 0 && store.quarantine.mayHaveLost(key)) this.#world.touches.onDoubt(this.#node, copies);
       this.#merging = true;
       try {
         const outcome = merge();
@@ -324,8 +325,9 @@ export class StoreObserver {
   #checkTouches(record: WriteRecord, before: Siblings, after: Siblings): void {
     const { touches } = this.#world;
     const nowMs = this.#clock.now().wallMs;
+    const knowsOfDamage = this.#store.quarantine.mayHaveLost(record.key);
     if (this.#merging) touches.checkResolved(this.#node, record.key, before, after, nowMs);
-    else if (record.isClients) touches.onClientsWrite(record, { siblings: before, unseen: this.#unseen, nowMs });
+    else if (record.isClients) touches.onClientsWrite(record, { siblings: before, unseen: this.#unseen, knowsOfDamage, nowMs });
   }
 
   /** The wrong clock of a peer must not drag this node's timestamps arbitrarily far ahead. */

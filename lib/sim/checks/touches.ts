@@ -40,6 +40,10 @@ interface Ending {
   readonly atMs: number;
   /** The value had expired at that node, or was gone there. */
   readonly wasOver: boolean;
+  /** That node knew that a disk had lost a write of the key, and so recorded the ending exactly. */
+  readonly knewOfDamage: boolean;
+  /** It learned of such damage only afterwards. */
+  isDoubted?: true;
 }
 
 /** What a node held just before a client's write or deletion. */
@@ -47,6 +51,7 @@ export interface Before {
   readonly siblings: Siblings;
   /** The dots of the client's token that had not arrived. */
   readonly unseen: readonly Dot[];
+  readonly knowsOfDamage: boolean;
   readonly nowMs: number;
 }
 
@@ -61,12 +66,12 @@ export class Touches {
     this.#world = world;
   }
 
-  onClientsWrite(by: WriteRecord, { siblings, unseen, nowMs }: Before): void {
+  onClientsWrite(by: WriteRecord, { siblings, unseen, knowsOfDamage, nowMs }: Before): void {
     const current = [...siblings.filter((sibling) => !isExpired(sibling, nowMs)).map(writeOf), ...unseen.map((dot) => this.#writeAt(dot))];
     for (const write of new Set(by.observed.map((dot) => this.#writeAt(dot)))) {
       // A touch within another command counts as a client's write, but does not end the value that it copies.
       if (by.sibling !== undefined && write === writeOf(by.sibling)) continue;
-      const ending = { by, atMs: this.#world.events.nowMs, wasOver: !current.includes(write) };
+      const ending = { by, atMs: this.#world.events.nowMs, wasOver: !current.includes(write), knewOfDamage: knowsOfDamage };
       this.#endings.set(write, [...(this.#endings.get(write) ?? []), ending]);
     }
   }
@@ -74,6 +79,12 @@ export class Touches {
   onArrived(gone: readonly Dot[]): void {
     for (const record of gone.flatMap((dot) => this.#world.ledger.find(dot) ?? []))
       if (record.observed.every((seen) => includesDot(gone, seen))) this.#pushed.add(record);
+  }
+
+  /** Call this before a merge that brings these copies to a node that knows of damage to their key. */
+  onDoubt(node: string, arriving: Siblings): void {
+    for (const ending of arriving.flatMap((copy) => this.#endings.get(writeOf(copy)) ?? []))
+      if (ending.by.node === node && !ending.knewOfDamage) ending.isDoubted = true;
   }
 
   /** Call this after a merge that brought copies which were new to the node. `shown`: the value that the key shows now. */
@@ -119,9 +130,9 @@ export class Touches {
   }
 
   /** Why the client's node may have no record of the ending. */
-  #whyUnknown({ by, atMs, wasOver }: Ending): Excuse | undefined {
+  #whyUnknown({ by, atMs, wasOver, isDoubted }: Ending): Excuse | undefined {
     if (wasOver) return "deadline-passed";
-    return this.#world.losses.excuseFor(by.key, atMs, [by.node]) && "ending-forgotten";
+    return (isDoubted ?? this.#world.losses.excuseFor(by.key, atMs, [by.node])) && "ending-forgotten";
   }
 
   /** Why the client's node may never have received the copy. Other nodes can remove it only if they see the new value, or a push. */
