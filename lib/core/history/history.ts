@@ -43,6 +43,7 @@ export interface HistoryStore {
   readonly stamps: Stamps;
   losses: number;
   summary(): Summary;
+  read(key: EntryKey): Siblings;
   restore(key: EntryKey, siblings: Siblings): MergeOutcome;
   forgetDots(dots: Context): void;
   joinContext(context: Context): void;
