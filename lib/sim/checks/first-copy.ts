@@ -3,6 +3,7 @@
  * across restarts and the peer's death, and for a node that has only heard of the peer. It owes nothing to a peer that has left or was forgotten.
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import { machineAt } from "../world/address-aliases.ts";
 import type { Disk } from "../world/disk.ts";
@@ -49,7 +50,8 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
       if (debt === undefined || !isOpen(debt)) return;
       // Any filled peer will do, and two founders may have become filled meanwhile.
       const filled = filledDisks();
-      const held = debt.records.filter(({ dot }) => filled.every((one) => one.hasKnown(dot)));
+      const isLostSince = (key: EntryKey): boolean => world.losses.excuseFor(key, debt.sinceMs + 1) !== undefined;
+      const held = debt.records.filter(({ dot, key }) => isLostSince(key) || filled.every((one) => one.knows(dot)));
       const owed = held.filter((record) => isStillOwed(world, record, debt.sinceMs + 1));
       const lacking = owed.find(({ dot }) => !replica.store.context.has(dot));
       if (lacking !== undefined) world.fail("ready-too-soon", `${name} is filled without ${ledger.label(lacking.dot)} of ${lacking.key}`);

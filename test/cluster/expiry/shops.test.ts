@@ -229,6 +229,7 @@ test.serial("after a restore, a hold ends when a shop of that name joins, or by 
   await cluster.create("s1", later, 5_000);
   await cluster.pass(MINUTE_MS);
   t.deepEqual(cluster.stored([...CARTS, ...later]), CARTS);
+  cluster.machine("s1").mayGo(cluster.machine("s3").id);
   cluster.machine("s1").operate({ type: "forget", id: cluster.machine("s3").id!, address: "" });
   await cluster.pass(MINUTE_MS);
   t.deepEqual(cluster.stored(CARTS), []);
