@@ -18,6 +18,7 @@ import type { Coverage } from "./coverage.ts";
 import { Faults } from "./world/faults.ts";
 import { checkLimits } from "./checks/limits.ts";
 import { scheduleStopQuestions } from "./checks/may-stop.ts";
+import { SESSIONS_MAX } from "./generate/sessions.ts";
 import { hasStopQuestions } from "./generate/may-stop.ts";
 import { Machine } from "./world/machine.ts";
 import { Network } from "./world/network.ts";
@@ -163,12 +164,12 @@ async function converge(world: World, machines: readonly Machine[], checkSliding
 
 /** A short push queue paces the sweep, so it gets more time for as long as it removes values. */
 async function awaitSweep(world: World, checked: readonly Machine[]): Promise<void> {
-  const { events } = world;
+  const { events, plan } = world;
   const check = (): void => checkSwept(world, checked);
   for (let steps = 0; steps < SWEEP_STEPS_MAX; steps++) {
     await run(world, events.nowMs + NEXT_SWEEP_MS);
     if (world.passes(check) || world.failure !== undefined) return;
-    if (events.nowMs - world.lastChangeMs >= NEXT_SWEEP_MS) break;
+    if (plan.settings.pushKeysMax > SESSIONS_MAX || events.nowMs - world.lastChangeMs >= NEXT_SWEEP_MS) break;
   }
   check();
 }

@@ -320,6 +320,7 @@ for (const [seed, title] of [
   [1_810_000_000_225, "a sweep may take its time behind a short push queue"],
   [1_820_000_001_215, "a store may be copied if it is smaller than a sketch of the writes during its repair"],
   [1_840_000_000_086, "a new node owes nothing that its source had lost before"],
+  [1_850_000_000_288, "a founder that lags does not inherit the wait of a later node"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed))).failure, undefined);

@@ -33,6 +33,7 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
   const filledAtStart = filledDisks();
   const records = ledger.records.filter(({ dot }) => filledAtStart.length > 0 && filledAtStart.every((other) => other.isLive(dot)));
   const isOpen = (debt: Debt | undefined): boolean => debt !== undefined && !world.moves.mayGo.has(debt.source);
+  const isInContact = (id: string): boolean => replica.membership.peers().some((peer) => peer.id === id && peer.isUp);
   return {
     /** Call this before the node itself sees the event. */
     onEvent(event: ReplicaEvent): void {
@@ -41,7 +42,9 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
       if (fillState === undefined || summary === undefined) return;
       const other = disks.get(machineAt(address!))!;
       if (fillState.isFilled && summary.count > 0) debts.set(disk, { source: id!, records, sinceMs });
-      else if (fillState.sources.some((source) => source.id === debts.get(other)?.source)) debts.set(disk, debts.get(other)!);
+      // A node that is in contact with that source itself has judged it when they met, and lags like any other since.
+      else if (fillState.sources.some((source) => source.id === debts.get(other)?.source && !isInContact(source.id)))
+        debts.set(disk, debts.get(other)!);
     },
     /** The node is ready, or allows a backup. */
     onClaim(): void {
