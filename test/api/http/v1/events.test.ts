@@ -181,7 +181,8 @@ test("the history records agreement, repairs and rejections", async (t) => {
   await until("both agree", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
   await two.stop();
   await until("the peer is down", () => one.kv.status().peers[0]?.status === "dead", [one]);
-  const again = await startTestNode(t, { port: two.port, peers: [one.address], tuning: { pingEveryMs: 3_600_000, jitterMs: 0 } });
+  // It lists no peer, so the first ping follows the write. Otherwise the two empty stores could agree before it.
+  const again = await startTestNode(t, { port: two.port, tuning: { pingEveryMs: 3_600_000, jitterMs: 0 } });
   await again.kv.write([put("meanwhile", "1")], { local: true });
   await until("the write has arrived", () => one.kv.get("meanwhile") !== undefined && one.kv.status().peers[0]?.inSync === true, [
     one,
