@@ -1,6 +1,6 @@
 /** A release refuses data that it would misread, and no node writes such data while a member may still run that release. */
 import { spawnSync } from "node:child_process";
-import { readFile, rm } from "node:fs/promises";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
@@ -18,7 +18,7 @@ import { allUp, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { BEFORE_COLLECTIONS, FOURTH, releasedProgram, releases, storageFormatOf, THIRD } from "./releases.ts";
+import { BEFORE_COLLECTIONS, FOURTH, NEWEST, releasedProgram, releases, storageFormatOf, THIRD } from "./releases.ts";
 
 const [, SECOND] = BEFORE_COLLECTIONS;
 
@@ -214,4 +214,27 @@ test.serial("0.4.0 refuses a backup with a consumer group, and the folders that 
   t.like(await runCommand(restore, [file, `--data=${folder}`]), { exitCode: 0 });
   t.like(await runCommand(restore, [folder, `--data=${rescued}`]), { exitCode: 0 });
   for (const one of [folder, rescued]) await expectRefusal(t, FOURTH, one, 7);
+});
+
+test.serial("0.12.0 opens a folder that records a lost value with a TTL, and a value that a version token has replaced", async (t) => {
+  const [a, b] = (await machines(t, 2, NEWEST)) as [Machine, Machine];
+  await allUp(await Promise.all([a.today.start(), b.today.start()]));
+  for (const command of ["SET intact 1", "SET lost text-to-damage", "EXPIRE lost 3600"]) await run(a.today, command);
+  await sameHash([a.today, b.today]);
+  await a.today.end("SIGTERM");
+  const { headers } = await send(b.today.url, "PUT", "/v1/kv/session?ttl=3600", { body: "old" });
+  await b.today.end("SIGTERM");
+
+  const path = join(a.today.options.folder!, "data.mdb");
+  await writeFile(path, (await readFile(path, "latin1")).replaceAll("text-to-damage", "text-is-damage"), "latin1");
+  const { url } = await a.today.start();
+  const token = { "concord-token": String(headers["concord-token"]) };
+  t.is((await send(url, "GET", "/v1/kv/lost")).status, 503);
+  t.is((await send(url, "PUT", "/v1/kv/session", { body: "revoked", headers: token })).status, 200);
+  t.is((await send(url, "DELETE", "/v1/kv/session")).status, 200);
+  await a.today.end("SIGTERM");
+
+  const nodes = [await a.old.start(), await b.today.start()];
+  await sameHash(nodes);
+  for (const node of nodes) t.deepEqual([await run(node, "GET intact"), await run(node, "GET session")], ['"1"', "(nil)"]);
 });
