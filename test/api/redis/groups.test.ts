@@ -60,6 +60,7 @@ for (const [line, reply] of Object.entries({
   "DEL s": /^-NOGROUP/,
   "RENAME s other": /^-NOGROUP/,
   "PEXPIRE s 1": /^-NOGROUP/,
+  "PEXPIRE s 50": /^-NOGROUP/,
   FLUSHALL: /^-NOGROUP/,
   "SET s text": /^-WRONGTYPE/,
   "XGROUP SETID s g 0": /\$1-0/,
@@ -68,6 +69,8 @@ for (const [line, reply] of Object.entries({
     const [node, send] = await start(t, "XADD s 1 f a", "XGROUP CREATE s g $");
     const { replies } = await block(t, node, waiting("g", "ann"));
     await send(line);
+    // A deadline that passes after the write is noticed at a tick.
+    await until("the wait ends", async () => (await send("INFO clients")).includes("blocked_clients:0\r"), [node]);
     t.regex(await replies[0]!, reply);
   });
 
