@@ -5,7 +5,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: "only one slice of expired values is removed per tick, whatever the backlog",
     file: "lib/cluster/replica/background-work.ts",
-    find: "this.#isBehind = 2 * siblings >= limit || slice.isOver || collections.hasMore;",
+    find: "this.#isBehind = this.#store.takeHasMoreToSweep() || 2 * siblings >= limit || slice.isOver || collections.hasMore;",
     replace: "this.#isBehind = changes.length > limit;",
   },
   {

@@ -115,6 +115,7 @@ export class DueSiblings {
   readonly #overlay: Overlay;
   /** Rows that were read ahead and not yet processed. */
   #next: Due[] = [];
+  #hasMore = false;
 
   constructor(overlay: Overlay) {
     this.#overlay = overlay;
@@ -130,7 +131,15 @@ export class DueSiblings {
     for (const due of this.#next.splice(0, limit)) {
       const isRemoved = remove(due);
       if (isRemoved) this.#overlay.set(due.at, undefined);
+      this.#hasMore ||= isRemoved && this.#next.length > 0;
     }
+  }
+
+  /** Whether rows were left since the last call. The number of removals cannot tell: a peer may have removed the values that were read ahead. */
+  takeHasMore(): boolean {
+    const hasMore = this.#hasMore;
+    this.#hasMore = false;
+    return hasMore;
   }
 
   /** The last row is checked too, because the clock may have been set back since the rows were read. */

@@ -392,6 +392,11 @@ export class Store {
     return changes;
   }
 
+  /** Whether the sweeps since the last call have left rows unvisited. */
+  takeHasMoreToSweep(): boolean {
+    return [this.#live.due, this.foreignRows, this.floor.ownRows].map((rows) => rows.takeHasMore()).includes(true);
+  }
+
   /** Returns false if the disk needs its space for deletions. The row works in either place. */
   moveExpiryRow(key: EntryKey, from: StorageKey, to: StorageKey): boolean {
     if (!this.#overlay.hasSpace(to.length + key.length)) return false;

@@ -76,6 +76,17 @@ test("each step removes a small slice, or as many values as were written since t
   t.is(replica.store.keyCount, 2 * 3 * SLICE);
 });
 
+test("a sweep goes on past values that were deleted after it had read their rows", async (t) => {
+  const replica = await createTestReplica("a", { sweepMax: SLICE });
+  const keys = Array.from({ length: COUNT }, (_, i) => `x${i}`);
+  const operations = keys.map((key, i) => ({ key, write: json("1", { expiresAtMs: at(10 + i).wallMs }) }));
+  do replica.step({ type: "write", ticket: 1, operations, copies: 1 }, at(0));
+  while (replica.unfinishedWrite !== undefined);
+  const deleteMiddle = () => keys.slice(SLICE, -SLICE).map((key) => replica.store.remove(key, undefined, at(2_000).wallMs));
+  t.is(sum(steps(replica, 2_000, deleteMiddle)), 2 * SLICE);
+  t.is(replica.store.keyCount, 0);
+});
+
 test("while a peer accepts no pushes, sweeping is limited to one slice per tick plus the write rate", async (t) => {
   const held = await createDrivenNode("a", { peers: ["b"], sweepMax: SLICE, pushKeysMax: 10 * SLICE });
   meet(held, "b");
