@@ -321,6 +321,9 @@ for (const [seed, title] of [
   [1_820_000_001_215, "a store may be copied if it is smaller than a sketch of the writes during its repair"],
   [1_840_000_000_086, "a new node owes nothing that its source had lost before"],
   [1_850_000_000_288, "a founder that lags does not inherit the wait of a later node"],
+  [1_860_000_000_886, "a deleted whole hash stays away, although its touched copy arrives beside another value"],
+  [1_870_000_000_235, "a peer that is small when a repair begins may be copied, although it fills meanwhile"],
+  [1_870_000_000_649, "a sweep goes on past values that a repair has removed"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed))).failure, undefined);

@@ -106,9 +106,20 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     name: "collection laws: the sweep removes a spared generation",
     laws: true,
     file: "lib/cluster/expiry/collection-sweep.ts",
-    find: "else writer.removeExpired();",
-    replace: "else writer.clear();",
+    find: "if (state.hasPartlyExpired) return writer.removeExpired(state);",
+    replace: "",
   },
+  ...[
+    ["a deadline hides a whole value that was written after it", "collections/state.ts", " || this.base !== undefined);", ");"],
+    ["the removal of a deadline shows the whole value that it had ended", "collections/writer.ts", "this.removeOwnValue(expiredBase);", ""],
+    ["a copy of a deleted whole value is kept for its parts", "store/touches.ts", "showsCopies && !outlived.every(isEnded)", "showsCopies"],
+  ].map(([name, file, find, replace]) => ({
+    name: `collection laws: ${name}`,
+    laws: true,
+    file: `lib/core/${file}`,
+    find: find!,
+    replace: replace!,
+  })),
   {
     name: "caches: a batch leaves its summaries unwritten",
     laws: true,

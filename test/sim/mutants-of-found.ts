@@ -34,8 +34,8 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "touch-after-overwrite",
     name: "a touch resurrects a value that was overwritten before a restart",
     file: "lib/core/store/touches.ts",
-    find: "this.#overwritten.add(key, value.stamp)",
-    replace: "continue",
+    find: "< 0) this.#overwritten.add(key, value.stamp)",
+    replace: "< 0) continue",
   },
   {
     plan: "quick-empty-return",

@@ -268,7 +268,7 @@ function isExpired({ hasExpired, hasPartlyExpired }: KeyState): boolean {
 }
 
 function remove(writer: CollectionWriter, state: KeyState): void {
-  if (isExpired(state) && state.base !== undefined) writer.removeOwnValue();
-  if (!state.hasPartlyExpired) writer.clear();
-  else writer.removeExpired();
+  if (state.hasPartlyExpired) return writer.removeExpired(state);
+  writer.removeOwnValue(state.expiredBase);
+  writer.clear();
 }

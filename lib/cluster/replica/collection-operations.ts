@@ -124,7 +124,7 @@ function checkCondition({ store, key, state, operation: { condition } }: Collect
 /** Removes the expired members beside those that have outlived the deadline, so that a new TTL cannot bring them back. */
 function afterExpiry({ state, writer }: CollectionTarget, { kind }: Request, planned: Planned): Planned {
   if (!state.hasPartlyExpired || (kind === "touch" && !state.exists)) return planned;
-  return { ...planned, before: () => writer.removeExpired() };
+  return { ...planned, before: () => writer.removeExpired(state) };
 }
 
 function planClearingStep(target: CollectionTarget): Apply {

@@ -81,7 +81,7 @@ export class JoinedSource implements MemberSource {
       for (const [id, siblings] of entries) {
         const old = this.#base.get(id);
         // Of a member on both sides, one side's does not count.
-        if (old !== undefined && (isReplaced(old, siblings) || this.#stored.memberOf(id, siblings) !== undefined)) count--;
+        if (old !== undefined && (this.#isReplaced(old, siblings) || this.#stored.memberOf(id, siblings) !== undefined)) count--;
       }
       return count;
     }));
@@ -90,7 +90,7 @@ export class JoinedSource implements MemberSource {
   get(id: string): Held | undefined {
     const old = this.#base.get(id);
     const siblings = this.#stored.siblingsOf(id);
-    return old === undefined || isReplaced(old, siblings) ? this.#stored.memberOf(id, siblings) : old;
+    return old === undefined || this.#isReplaced(old, siblings) ? this.#stored.memberOf(id, siblings) : old;
   }
 
   walk(span: Span): Iterable<Held> {
@@ -121,8 +121,8 @@ export class JoinedSource implements MemberSource {
   *#entriesOfBase(): Iterable<readonly [string, Siblings]> {
     for (const { id } of this.#base.walk(ALL_BY_NAME)) yield [id, this.#stored.siblingsOf(id)];
   }
-}
 
-function isReplaced(old: Held, siblings: Siblings): boolean {
-  return siblings.some(({ stamp }) => compareStamps(stamp, old.origin!.stamp) >= 0);
+  #isReplaced(old: Held, siblings: Siblings): boolean {
+    return this.#stored.unexpired(siblings).some(({ stamp }) => compareStamps(stamp, old.origin!.stamp) >= 0);
+  }
 }

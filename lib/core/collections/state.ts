@@ -6,7 +6,7 @@
 import { dotsShown, tagOf } from "../data/condition.ts";
 import { siblingsIn } from "../data/codec.ts";
 import type { DigestKey } from "../data/digest.ts";
-import { isExpired, type Sibling, type Siblings } from "../data/entry.ts";
+import { isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../data/entry.ts";
 import { entryAt, type EntryKey } from "../data/layout.ts";
 import { ttlFrom, winningTtl, type Ttl } from "../data/ttl-version.ts";
 import { COLLECTION_TYPES } from "../interface/collections.ts";
@@ -37,6 +37,8 @@ export class KeyState {
   readonly isString: boolean;
   /** The members of the key's own value, if that is a hash or a set. */
   readonly base: MemberSource | undefined;
+  /** The key's own hashes or sets that have expired with the deadline, although they have no TTL of their own. */
+  readonly expiredBase: Siblings;
   /** The deadline has passed, but members that it does not cover may remain. Those form a collection without a TTL. */
   readonly hasPartlyExpired: boolean;
   readonly #reading: Reading;
@@ -52,14 +54,16 @@ export class KeyState {
     this.own = own;
     this.summary = summary;
     this.#reading = reading;
-    this.#live = own.filter((sibling) => !isExpired(sibling, nowMs));
-    const shown = show(policy, own, nowMs);
+    const { deadline, latestMs = 0 } = summary ?? {};
+    const isPast = deadline !== undefined && hasPassed(deadline, nowMs);
+    const formerly = isPast ? show(policy, own, nowMs) : undefined;
+    this.expiredBase = formerly && wholeTypeOf(formerly, policy) ? own.filter(this.#coverage()) : NO_SIBLINGS;
+    this.#live = own.filter((sibling) => !isExpired(sibling, nowMs) && !this.expiredBase.includes(sibling));
+    const shown = show(policy, this.#live, nowMs);
     const baseType = shown && wholeTypeOf(shown, policy);
     this.isString = shown !== undefined && baseType === undefined;
-    this.base = baseType && baseOf(baseType, own, nowMs);
-    const { deadline, latestMs = 0 } = summary ?? {};
-    const mayBeOutlived = deadline !== undefined && this.base === undefined && (deadline.isSplit || latestMs > deadline.coversUntilMs);
-    this.hasPartlyExpired = mayBeOutlived && hasPassed(deadline, nowMs);
+    this.base = baseType && baseOf(baseType, this.#live, nowMs);
+    this.hasPartlyExpired = isPast && (deadline.isSplit || latestMs > deadline.coversUntilMs || this.base !== undefined);
   }
 
   /** The visible collection, which is never empty. */

@@ -111,8 +111,13 @@ export class StoredMembers implements MemberSource {
   }
 
   memberOf(id: string, siblings: Siblings): Held | undefined {
+    return memberIn(this.type, id, this.unexpired(siblings), this.#nowMs);
+  }
+
+  /** The values that the key's deadline has not ended. */
+  unexpired(siblings: Siblings): Siblings {
     const hasExpired = this.#hasExpired;
-    return memberIn(this.type, id, hasExpired === undefined ? siblings : siblings.filter((value) => !hasExpired(value)), this.#nowMs);
+    return hasExpired === undefined ? siblings : siblings.filter((value) => !hasExpired(value));
   }
 
   walk(span: Span): Iterable<Held> {

@@ -144,8 +144,9 @@ export class CollectionWriter {
     }
   }
 
-  removeOwnValue(): void {
-    this.#remove(this.#key);
+  /** `only`: some of the key's own values. By default, all are removed. */
+  removeOwnValue(only?: Siblings): void {
+    this.#remove(this.#key, only && dotsOf(only));
   }
 
   /** Deletes all member entries. Of a large collection or in a large write they are only hidden, and `continueClearing` removes them. */
@@ -193,7 +194,8 @@ export class CollectionWriter {
   }
 
   /** Removes the deadline and what has expired with it (`KeyState.hasPartlyExpired`), in one step. */
-  removeExpired(): void {
+  removeExpired({ expiredBase }: KeyState): void {
+    this.removeOwnValue(expiredBase);
     const key = deadlineKey(this.#key);
     const held = this.#store.read(key);
     for (const type of COLLECTION_TYPES) this.#removeType(type, coverageOf(held));

@@ -64,6 +64,8 @@ export class TouchState {
       if (isExpired(value, nowMs)) continue;
       if (this.#quarantine.mayHaveLost(key)) this.onEndedDots([originalOf(value)], "deleted", nowMs);
       else if (hasHadTtl(value)) this.#deleted.add(key, value.stamp);
+      // Without a record, a copy of a counter or a whole hash would merge with the key's next value. It must not evict a logout.
+      else if (policyOf(value) !== undefined) this.#overwritten.add(key, value.stamp);
     }
   }
 
@@ -91,9 +93,9 @@ export class TouchState {
     }
   }
 
-  /** Whether a client has ended a value with this timestamp or a later one. */
-  hasEnded(key: EntryKey, stamp: Stamp): boolean {
-    return this.#deleted.has(key, stamp) || this.#overwritten.has(key, stamp);
+  /** Whether a client has ended this value, or a later one of its key. */
+  hasEnded(key: EntryKey, value: Sibling): boolean {
+    return this.#deleted.has(key, value.stamp) || this.#overwritten.has(key, value.stamp) || this.hasNamed(key, value);
   }
 
   /** Whether a client has ended this very value. Of each key's ended values that were here, only the latest is known. */
@@ -184,7 +186,7 @@ export function touchesDeletedBy(
 
 function mayHaveExpired(key: EntryKey, copy: Sibling, { context, touches }: TouchedStore): boolean {
   const { expiringSince } = copy.touched!;
-  return expiringSince !== undefined && context.has(expiringSince) && !touches.hasEnded(key, copy.stamp) && !touches.hasNamed(key, copy);
+  return expiringSince !== undefined && context.has(expiringSince) && !touches.hasEnded(key, copy);
 }
 
 /** Whether another value replaced the original. `together`: the values touched along with it, which are therefore concurrent. */
@@ -223,8 +225,11 @@ function resolve(outcome: MergeOutcome, { copies, outlived }: ArrivedTouches, he
   const { key, before, after } = outcome;
   const live = after.filter((sibling) => !isExpired(sibling, nowMs));
   const others = live.filter((sibling) => !outlived.includes(sibling));
-  const keepsCopies = others.length > 0 && outlived.length > 0 && addsParts(key, others, outlived, here.policies);
-  const resolvesCopies = copies.length > 0 && !keepsCopies && !isLeftToWriter(key, others, outlived, here);
+  const showsCopies = others.length > 0 && outlived.length > 0 && addsParts(key, others, outlived, here.policies);
+  // After `DEL h` and `HSET h x 1`, a copy of the old hash would bring its fields back. It stays only if they may just have expired here.
+  const isEnded = (copy: Sibling): boolean => here.touches.hasEnded(key, copy);
+  const keepsCopies = showsCopies && !outlived.every(isEnded);
+  const resolvesCopies = copies.length > 0 && !keepsCopies && (showsCopies || !isLeftToWriter(key, others, outlived, here));
   const touchedMs = copies.reduce((latest, copy) => laterExpiry(latest, copy.expiresAtMs), 1);
   const winner = winningTtl(live);
   // Only the nodes that wrote these values align their deadlines: every node that did so would add a copy of its own.
@@ -275,7 +280,7 @@ function wasEndedHere(key: EntryKey, outlived: Siblings, { recentRemovals, incar
   return outlived.some((copy) => own.some(({ written }) => isSameWrite(written, copy)));
 }
 
-/** Whether the copies contain parts that the other values lack. Such copies are kept. */
+/** Whether the copies contain parts that the other values lack. */
 function addsParts(key: EntryKey, others: Siblings, outlived: Siblings, policies: Policies): boolean {
   const configured = policies.of(key);
   // A write can request merging by parts on a key that has no such policy.

@@ -32,10 +32,14 @@ export class CommandNodes {
   static async create(count: number, storing: Storing = "members"): Promise<CommandNodes> {
     const clock = createClock();
     const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createDrivenNode(`n${i}`, { clock, peers: ["absent"] })));
-    for (const { node } of nodes)
-      for (const member of node.replica.membership.peers())
-        member.storesMembers = member.storesStreams = member.storesGroups = storing === "members";
-    return new CommandNodes(nodes, clock);
+    const created = new CommandNodes(nodes, clock);
+    for (const at of nodes.keys()) created.setStoring(at, storing);
+    return created;
+  }
+
+  setStoring(at: number, storing: Storing): void {
+    for (const member of this.nodes[at]!.node.replica.membership.peers())
+      member.storesMembers = member.storesStreams = member.storesGroups = storing === "members";
   }
 
   /** Runs a command such as `INCRBY k 5`, one millisecond after the previous one. */

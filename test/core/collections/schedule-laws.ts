@@ -4,21 +4,9 @@ import fc from "fast-check";
 import { COALESCED_MERGE_LAW, FLAG_LAW, PAGE_LAW, SHARED_COMMIT_LAW, SUMMARY_LAW } from "./cache-laws.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { GROUP_LAW } from "./group-law.ts";
+import { anySchedule, NODES, type Step } from "./schedules.ts";
 import { STREAM_LAW } from "./stream-law.ts";
-
-const NODES = 3;
-const anyNode = fc.nat(NODES - 1);
-
-/** `from`: the node receives that node's state. */
-type Step<Action> = { readonly at: number; readonly action: Action } | { readonly at: number; readonly from: number };
-
-function anySchedule<Action>(action: fc.Arbitrary<Action>): fc.Arbitrary<Step<Action>[]> {
-  const step = fc.oneof(
-    { weight: 3, arbitrary: fc.record({ at: anyNode, action }) },
-    { weight: 2, arbitrary: fc.record({ at: anyNode, from: anyNode }) },
-  );
-  return fc.array(step, { maxLength: 14, size: "max" });
-}
+import { DELETED_FIELD_LAW, LATE_FIELD_LAW } from "./whole-value-laws.ts";
 
 interface Kind {
   /** A command that creates the key, or changes it. What the key shows then includes the mark. */
@@ -207,4 +195,6 @@ export const LAWS: readonly Law[] = [
     property: nothingUnseenExpires(),
     numRuns: 120,
   },
+  { title: "a field that is written after a deadline stays, also beside whole values", property: LATE_FIELD_LAW, numRuns: 150 },
+  { title: "a new TTL brings no deleted field of a whole value back", property: DELETED_FIELD_LAW, numRuns: 300 },
 ];

@@ -21,13 +21,13 @@ test("a value deleted before its expiry is recorded by timestamp, and an expired
   const deletions = createState();
   deletions.onDeleted("k", [createSibling(dot, at(5)), createSibling(dot, at(7)), createSibling(dot, { stamp: { ms: 9, tick: 0 } })], 999);
   t.deepEqual(
-    [5, 7, 8].map((ms) => deletions.hasEnded("k", { ms, tick: 0 })),
+    [5, 7, 8].map((ms) => deletions.hasEnded("k", createSibling(dot, at(ms)))),
     [true, true, false],
   );
   deletions.onDeleted("k", [createSibling(dot, at(6))], 999);
-  t.true(deletions.hasEnded("k", { ms: 7, tick: 0 }), "a late copy of an older value was deleted after it");
+  t.true(deletions.hasEnded("k", createSibling(dot, at(7))), "a late copy of an older value was deleted after it");
   deletions.onDeleted("l", [createSibling(dot, at(5))], 1_000);
-  t.false(deletions.hasEnded("l", { ms: 5, tick: 0 }));
+  t.false(deletions.hasEnded("l", createSibling(dot, at(5))));
 });
 
 test("a store and a partition remember as many deletions as the guarantees state", (t) => {
@@ -36,7 +36,7 @@ test("a store and a partition remember as many deletions as the guarantees state
     const touches = createState(budget);
     const keys = Array.from({ length: 17_000 }, (_, i) => `k${i}`);
     for (const key of keys) touches.onDeleted(key, [createSibling(dot, at(1))], 0);
-    return keys.filter((key) => touches.hasEnded(key, { ms: 1, tick: 0 })).length;
+    return keys.filter((key) => touches.hasEnded(key, createSibling(dot, at(1)))).length;
   });
   t.deepEqual(remembered, [16_384, 1_024, 256]);
 });
@@ -65,7 +65,7 @@ test("overwrites evict no deletion, and those of one key evict no other", (t) =>
   const touches = createState(new StoreBudget(256, 1));
   const overwrite = (key: string, ms: number) =>
     touches.onOverwritten(key, [createSibling(dot, at(ms))], [dot], createSibling(dot, at(ms + 1)));
-  const known = () => ["deleted", "overwritten"].filter((key) => touches.hasEnded(key, at(1).stamp));
+  const known = () => ["deleted", "overwritten"].filter((key) => touches.hasEnded(key, createSibling(dot, at(1))));
   touches.onDeleted("deleted", [createSibling(dot, at(1))], 0);
   overwrite("overwritten", 1);
   for (let ms = 1; ms < 1_000; ms++) overwrite("hot", ms);
