@@ -13,7 +13,7 @@ import { rebuildAfterFix } from "../collections/rebuild.ts";
 import { arrivalOf, type Arrival, type ArrivalParts } from "./arrival.ts";
 import { shareOf, type StoreBudget } from "./budget.ts";
 import { NO_RECORD, siblingsIn } from "../data/codec.ts";
-import { withOriginals, TouchState, resolveTouches, SKEW_MS, touchesDeletedBy, touchesIn } from "./touches.ts";
+import { withOriginals, TouchState, replacedByCopy, resolveTouches, SKEW_MS, touchesDeletedBy, touchesIn } from "./touches.ts";
 import type { ScrubFix, Change, DotListener, LocalWrite, MergeOutcome, SiblingListener } from "./change.ts";
 import type { Context } from "../data/context.ts";
 import { checkEntry } from "./claims.ts";
@@ -205,6 +205,7 @@ export class Store {
     const observed = this.#known(replacedBy(planned));
     const unseen = input.observed !== undefined && observed.some((dot) => !this.context.has(dot));
     const dot = this.#issueDot(key, observed, nowMs);
+    this.#seeOriginals(before);
     const stamp = writtenAt(input.writtenMs, this.stamps.latest);
     const { contentType, value } = contentOf(planned, dot, stamp);
     const digest = contentHash(this.options.digestKey, key, contentType, value);
@@ -231,6 +232,7 @@ export class Store {
     const siblings = remove(before, observed);
     if (siblings.length === before.length && !unseen) return undefined;
     const dot = this.#issueDot(key, observed, nowMs);
+    this.#seeOriginals(before);
     const record = this.#apply(key, before, siblings, [dot]);
     const copies = expiredIn(before, siblings, nowMs);
     this.recentDeletions.add(dot, key, copies);
@@ -458,6 +460,11 @@ export class Store {
   /** With one history, an unseen dot in a version token names a discarded write, which must stay out of the context. */
   #known(observed: readonly Dot[]): readonly Dot[] {
     return this.history === undefined ? observed : observed.filter((dot) => this.context.has(dot));
+  }
+
+  /** A rebuilt context lacks the writes that touched copies have replaced. Another copy of an ended value would then look like a new one. */
+  #seeOriginals(siblings: Siblings): void {
+    if (this.history === undefined) for (const sibling of siblings) for (const dot of replacedByCopy(sibling)) this.#see(dot);
   }
 
   /** Issues a dot, and adds it and the dots that it replaces to the context. */

@@ -409,11 +409,15 @@ export function withOriginals(entry: WireEntry, theirs: Siblings): WireEntry {
   if (theirs.every(({ touched }) => touched === undefined)) return entry;
   const live = dotsOf(theirs);
   const gone = [...entry.gone];
-  for (const { touched } of theirs) {
-    for (const dot of touched === undefined ? [] : [touched.original, touched.expiringSince ?? touched.original])
-      if (!includesDot(live, dot) && !includesDot(gone, dot)) gone.push(dot);
-  }
+  for (const dot of theirs.flatMap(replacedByCopy)) if (!includesDot(live, dot) && !includesDot(gone, dot)) gone.push(dot);
   return { ...entry, gone };
+}
+
+const NO_DOTS: readonly Dot[] = [];
+
+/** The earlier writes that a touched copy names: its original, and the one that first gave it a TTL. */
+export function replacedByCopy({ touched }: Sibling): readonly Dot[] {
+  return touched === undefined ? NO_DOTS : [touched.original, touched.expiringSince ?? touched.original];
 }
 
 function expirySetBy({ dot, touched, expiresAtMs }: Sibling): Dot | undefined {

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
+import { Context } from "../../../lib/core/data/context.ts";
 import type { PartsPolicy } from "../../../lib/core/policy/names.ts";
 import { KEY, Placement } from "../../support/placement.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -186,6 +187,20 @@ test("a touch does not resurrect a deleted sibling, even after a restart", async
   nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
   nodes.converge();
   t.deepEqual([nodes.shown(0)?.value, nodes.shown(1)?.value], ["stays", "stays"]);
+});
+
+test("a touch does not resurrect a value that was overwritten and deleted after a rebuild of the context", async (t) => {
+  const nodes = await Placement.create(2, "latest");
+  const setTtl = (at: number, ttlMs: number) => nodes.apply(at, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
+  nodes.put(1, "session");
+  setTtl(1, 30_000);
+  nodes.converge();
+  nodes.stores[0]!.forgetDots(nodes.stores[0]!.context.minus(Context.of([nodes.stores[0]!.read(KEY)[0]!.dot])));
+  setTtl(1, 60_000);
+  nodes.put(0, "revoked");
+  nodes.apply(0, { write: undefined });
+  nodes.push(1, 0);
+  t.is(nodes.shown(0), undefined);
 });
 
 const anyStep = fc.record({
