@@ -80,7 +80,8 @@ export class Admissions {
       if (own !== undefined && this.#isStored(name, followers)) voters.admit(own.epoch);
       return undefined;
     }
-    const [peer] = named;
+    // If two machines run under the name, the first must not restart the admission of the second whenever it comes back.
+    const peer = named.find(({ state }) => state.instance === this.#begun.get(name)?.instance) ?? named[0];
     if (peer === undefined || named.some((one) => voters.isCounted(one))) return undefined;
     const admission = this.#begin(name, peer.state.instance, peer.voter.losses, peer);
     const hasCaughtUp = this.#leader.confirmedBy(peer, nowMs) >= 0 && this.#hasPointFor(peer, admission);
