@@ -187,16 +187,19 @@ async function idle(world: World, machines: readonly Machine[], checkPrimary: ((
   const views = machines.map(({ running }) => running?.node.primary?.status());
   const isAwaiting = views.some((view) => view?.waitsFor !== undefined || view?.voters?.hasOneHistory === false);
   const waitMs = isAwaiting ? LAST_PRIMARY_FAILOVERS * plan.primary!.failoverMs : 0;
+  // Of two machines under one name, the other gets the seat whenever the lease of the one that counts lapses, as on a slow link.
+  const seatMovesMs = plan.nodes.some(({ replaces }) => replaces !== undefined) ? ROUND_MS : 0;
   const phases = [
     { forMs: ROUNDS_TO_KNOW_ALL * ROUND_MS - NEXT_SWEEP_MS, check: checkMembers },
-    { forMs: waitMs + SETTLING_SYNCS * (plan.primary?.limits?.syncMs ?? 0), check: checkPrimary },
+    { forMs: waitMs + SETTLING_SYNCS * (plan.primary?.limits?.syncMs ?? 0), check: checkPrimary, graceMs: seatMovesMs },
     { forMs: 0, check: hasCollections(plan) ? () => checkNoLeftovers(world, machines) : undefined },
   ];
-  for (const { forMs, check } of phases) {
+  for (const { forMs, check, graceMs = 0 } of phases) {
     for (let leftMs = forMs; leftMs > 0; leftMs -= IDLE_STEP_MS) {
       if (plan.endsEarly === true && world.passes(() => phases.forEach((phase) => phase.check?.()))) return;
       await run(world, events.nowMs + Math.min(leftMs, IDLE_STEP_MS));
     }
+    for (let leftMs = graceMs; leftMs > 0 && !world.passes(check!); leftMs -= IDLE_STEP_MS) await run(world, events.nowMs + IDLE_STEP_MS);
     if (world.failure === undefined) check?.();
   }
 }

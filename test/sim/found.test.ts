@@ -324,6 +324,8 @@ for (const [seed, title] of [
   [1_860_000_000_886, "a deleted whole hash stays away, although its touched copy arrives beside another value"],
   [1_870_000_000_235, "a peer that is small when a repair begins may be copied, although it fills meanwhile"],
   [1_870_000_000_649, "a sweep goes on past values that a repair has removed"],
+  [1_890_000_001_541, "a value that is overwritten after a rebuild does not return with a touch"],
+  [1_890_000_002_706, "a hub under a new cluster name may drop its members until they call"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed))).failure, undefined);
@@ -332,6 +334,9 @@ for (const [seed, title] of [
 for (const [seed, title] of [
   [1_830_000_000_038, "a new voter that waits for its source is not filled when the history begins"],
   [1_830_000_000_057, "a handover may find no successor while a tiny push queue overflows"],
+  [1_880_000_000_228, "on a slow link, the seat may be moving between two machines under one name"],
+  [1_880_000_000_339, "the only voter that counts is elected once its disk has space"],
+  [1_880_000_000_843, "a node that has just started need not report a value that is below its floor"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed, { primary: "voters" }))).failure, undefined);

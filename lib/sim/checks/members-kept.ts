@@ -3,6 +3,9 @@ import type { Remembered } from "../../core/wire/member-gossip.ts";
 import type { World } from "../world/world.ts";
 
 export function checkMembersKept(world: World, name: string, remembered: Remembered | undefined, next: Remembered): void {
+  // Under a new cluster name, a node without peers takes its folder for a copy, and waits until its members call.
+  const { peers } = world.plan.nodes.find((node) => node.name === name)!;
+  if (peers.every((peer) => peer === name) && remembered?.cluster.name !== next.cluster.name) return;
   for (const { id, belongs, name: member } of remembered?.members ?? []) {
     const isKept = next.members.some((row) => row.id === id && row.belongs === "here");
     // Of two ids of one machine, each replaces the other when its message arrives, and a late message may be that of the old one.

@@ -114,7 +114,9 @@ function playSession(world: World, machines: readonly Machine[]): () => void {
     for (const machine of machines.filter((one) => holds(one, key))) {
       const { clock, node } = machine.running!;
       const lateMs = clock.now().wallMs - deadlineMs;
-      if (lateMs > HELD_AFTER_MS && clock.time.isGuessed && node.replica.time.removalLagMs(clock.now()) < lateMs)
+      // For ten minutes after a start, a guess removes nothing. A value below the floor waits only for that.
+      const goesSoon = !node.replica.time.isCertain(clock.now()) && (node.replica.time.floorMs(clock.now()) ?? 0) >= deadlineMs;
+      if (lateMs > HELD_AFTER_MS && clock.time.isGuessed && !goesSoon && node.replica.time.removalLagMs(clock.now()) < lateMs)
         world.fail("held-unseen", `${machine.name} keeps a value that expired ${lateMs} ms ago`);
     }
   };

@@ -45,6 +45,15 @@ export class VoterChecks {
     world.mayLoseData = (node) => this.#mayLoseData(node);
     world.mayDiscard = (dot) => world.ledger.find(dot)?.isInHistory === true && !this.#everShown.has(dot);
     this.#checkService();
+    world.events.at(world.plan.endMs + SERVICE_MS, () => this.#freeNeededSpace());
+  }
+
+  /** Without a majority that counts, a voter that counts must fetch the others' data. If its disk is full, the operator has to free space. */
+  #freeNeededSpace(): void {
+    const counting = this.#machines.filter((machine) => this.#counts(machine));
+    const hasPrimary = this.#machines.some(({ running }) => running?.node.primary!.status().role === "primary");
+    if (hasPrimary || 2 * counting.length > this.#world.plan.primary!.voters!.at(-1)!.names.length) return;
+    for (const { disk } of counting) if (disk.isOverSize) disk.undoRowsMax = Infinity;
   }
 
   watch(replica: Replica): void {
