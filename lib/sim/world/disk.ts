@@ -317,6 +317,8 @@ export class Disk {
         new Promise((resolve, reject) => {
           if (generation !== this.#generation) return;
           if (this.error !== undefined) return reject(this.error);
+          // An empty batch only waits for the others, and is the one write that may overlap with them.
+          if (batch.length === 0) return this.#deps.after(this.#deps.delayMs(), () => generation === this.#generation && resolve());
           const pending = { batch, fate: listener.onSubmitted() };
           this.#pending = pending;
           this.#deps.after(this.#deps.delayMs(), () => {
