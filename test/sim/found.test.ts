@@ -326,6 +326,7 @@ for (const [seed, title] of [
   [1_870_000_000_649, "a sweep goes on past values that a repair has removed"],
   [1_890_000_001_541, "a value that is overwritten after a rebuild does not return with a touch"],
   [1_890_000_002_706, "a hub under a new cluster name may drop its members until they call"],
+  [1_890_000_007_544, "a touched value returns from a peer, although the disk has lost its key's name too"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed))).failure, undefined);
@@ -337,6 +338,7 @@ for (const [seed, title] of [
   [1_880_000_000_228, "on a slow link, the seat may be moving between two machines under one name"],
   [1_880_000_000_339, "the only voter that counts is elected once its disk has space"],
   [1_880_000_000_843, "a node that has just started need not report a value that is below its floor"],
+  [1_880_000_001_186, "the simulated disk ends a write that an empty batch overlaps"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed, { primary: "voters" }))).failure, undefined);

@@ -22,10 +22,10 @@
  */
 import type { ScrubFix } from "./change.ts";
 import type { Context } from "../data/context.ts";
-import type { Dot, Incarnation } from "../data/dot.ts";
+import { dotKey, type Dot, type Incarnation } from "../data/dot.ts";
 import { ConcordError } from "../errors.ts";
 import { prefixEnd, DOUBTED, entryAt, MARK, markAt, type EntryKey } from "../data/layout.ts";
-import { MEMBERS, membersPrefix, nameOfEntry, ownerOf } from "../data/reserved-keys.ts";
+import { MEMBERS, membersPrefix, nameOfEntry, ownerOf, RESERVED } from "../data/reserved-keys.ts";
 import { decodeMark, encodeMark, joinMarks, readMark, type Mark } from "../rows/mark.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
@@ -38,6 +38,14 @@ const REVIEW_BATCH = 128;
 const NAMED_MAX = 20;
 
 const PAGE_ROWS = 1024;
+
+/** Lost writes whose keys are unknown are doubted by their dots. All doubts must fit into a repair's last page. */
+const NAMELESS_MAX = 1_000;
+
+/** Stands for a write in a list of keys. No client's key has this form. */
+export function keyOfDot({ incarnation, counter }: Dot): EntryKey {
+  return `${RESERVED}u${dotKey(incarnation, counter)}`;
+}
 
 export class Quarantine {
   readonly #overlay: Overlay;
@@ -148,6 +156,8 @@ export class Quarantine {
     const changed = new Set<Incarnation>();
     for (const { dot } of lost) if (this.#context.remove(dot)) changed.add(dot.incarnation);
     for (const [key, mark] of marks) this.#add(key, mark);
+    const nameless = lost.filter(({ key }) => key === "").slice(0, NAMELESS_MAX);
+    for (const { dot } of nameless) this.doubt(keyOfDot(dot), { dots: [dot], isCertain: true });
     return changed;
   }
 

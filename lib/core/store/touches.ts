@@ -18,7 +18,7 @@
 import { shareOf, type StoreBudget } from "./budget.ts";
 import type { Change, LocalWrite, MergeOutcome } from "./change.ts";
 import type { Context } from "../data/context.ts";
-import { dotKey, includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
+import { includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { isExpired, sameSiblings, dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { prefixEnd, DELETED, OVERWRITTEN, type EntryKey } from "../data/layout.ts";
 import type { Overlay } from "../rows/overlay.ts";
@@ -32,8 +32,7 @@ import { compareStamps, type Stamp } from "../data/time.ts";
 import { ByteReader, ByteWriter, NAME_BYTES_MAX } from "../data/codec.ts";
 import type { StorageKey } from "../ports.ts";
 import { readPastDamage } from "../rows/walk.ts";
-import { RESERVED } from "../data/reserved-keys.ts";
-import type { Quarantine } from "./quarantine.ts";
+import { keyOfDot, type Quarantine } from "./quarantine.ts";
 import type { WireEntry } from "../wire/message.ts";
 import { nameWithTouch, type Touched } from "../data/touched.ts";
 
@@ -111,11 +110,6 @@ function hasHadTtl(value: Sibling): boolean {
   return ttlOf(value).version > 0;
 }
 
-/** Stands for a write in a list of keys. No client's key has this form. */
-function keyOfDot({ incarnation, counter }: Dot): EntryKey {
-  return `${RESERVED}u${dotKey(incarnation, counter)}`;
-}
-
 /** A value that merges with the old one, such as an increment, does not replace it. */
 function replaces(written: Written | undefined, old: Sibling): boolean {
   const policy = written && policyOf(written);
@@ -150,7 +144,9 @@ export function touchesIn(key: EntryKey, before: Siblings, after: Siblings, here
     here.context.has(originalOf(copy)) && !before.some((sibling) => sameDot(originalOf(sibling), originalOf(copy)));
   const orphans = copies.filter(isOrphan);
   // After `SET k v` and `EXPIRE k 60`, a disk may lose the copy. The store then looks exactly as after `SET k v` and `DEL k`.
-  if (here.quarantine.mayHaveLost(key)) return { copies, outlived: orphans.filter((copy) => here.touches.hasNamed(key, copy)) };
+  const isLost = (copy: Sibling): boolean => [copy.dot, ...replacedByCopy(copy)].some((dot) => here.quarantine.mayHaveLost(keyOfDot(dot)));
+  if (here.quarantine.mayHaveLost(key) || orphans.some(isLost))
+    return { copies, outlived: orphans.filter((copy) => here.touches.hasNamed(key, copy)) };
   const expired = orphans.filter((copy) => mayHaveExpired(key, copy, here));
   return { copies, outlived: orphans.filter((copy) => !expired.includes(copy) || wasReplaced(key, copy, expired, before, here)) };
 }
