@@ -212,3 +212,21 @@ test("a large, mostly empty file is compacted automatically, with a delay after 
     message: /in memory/,
   });
 });
+
+test("a scheduled backup whose copy becomes incomplete meanwhile has not failed, and runs as soon as it can", async (t) => {
+  const folder = await temporaryFolder(t);
+  const { common, lines } = createFixture();
+  const causes: string[] = [];
+  const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n1", heal: async () => undefined };
+  const backups = createBackups({ ...options, completeness: { causesOf: () => causes }, plan: { folder, everyMs: HOUR_MS, keep: 1 } });
+  const tick = async (meanwhile?: () => unknown): Promise<unknown[]> => {
+    backups.onTick();
+    meanwhile?.();
+    await waitFor("the backup to end", () => backups.view()?.running === false);
+    return [(await readdir(folder)).length, ...backupProblems(backups.view()!), ...lines];
+  };
+  await tick();
+  t.deepEqual(await tick(() => causes.push("it is filling")), [0]);
+  causes.pop();
+  t.deepEqual(await tick(), [1]);
+});

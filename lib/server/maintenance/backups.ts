@@ -153,13 +153,19 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
   const make = async (): Promise<void> => {
     const { wallMs: nowMs, monotonicMs } = clock.now();
     const file = join(folder, names.nameAt(nowMs));
+    const dueSinceMs = dueMs;
     dueMs = monotonicMs + everyMs;
+    let causes: readonly string[] = [];
+    const check = (): void => {
+      causes = incomplete();
+      refuseFor(causes);
+    };
     try {
       await makeFolders(folder).catch((error: unknown) => Promise.reject(fileError(folder, error)));
       await removeDrafts();
       const writer = new PieceWriter();
       const warning = options.hasCaughtUp() ? undefined : BEHIND;
-      const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs, warning, check: () => refuseFor(incomplete()) }, writer));
+      const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs, warning, check }, writer));
       if (warning !== undefined) log.write("warn", `the backup ${file} may be outdated: ${warning}`);
       last = { file, bytes, atMs: nowMs, tookMs: Math.round(clock.now().monotonicMs - monotonicMs) };
       failed = undefined;
@@ -168,7 +174,9 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
       const old = lostKeys > 0 ? [] : (await listBackups(folder, names)).slice(0, -keep);
       for (const name of old) await rm(join(folder, name), { force: true });
     } catch (error) {
-      if (options.stopping.aborted) return;
+      // The copy became incomplete meanwhile, as a new voter's does when the history begins. The schedule waits for that as usual.
+      if (causes.length > 0) dueMs = dueSinceMs;
+      if (causes.length > 0 || options.stopping.aborted) return;
       const passes = error instanceof ConcordError && error.code === "unavailable";
       dueMs = monotonicMs + Math.min(everyMs, passes ? RETRY_SOON_MS : RETRY_MS);
       const why = reasonOf(error);
