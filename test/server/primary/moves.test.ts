@@ -1,4 +1,6 @@
 /** What clients see when the primary waits for its follower, hands its role over, or fails. */
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import test, { type ExecutionContext } from "ava";
 import { doctor } from "../../../cmd/commands/doctor.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
@@ -91,6 +93,39 @@ test.serial("no reply or event shows a write before a follower has it", async (t
     [200, 200, 412, 200, 200, 412],
   );
   await until("the event", () => events.includes("put k"));
+});
+
+test.serial("a job returns to its queue if its worker leaves before the reply, at the primary or at a follower", async (t) => {
+  const stalls = new Map<string, Promise<void>>();
+  const patient = { failoverMs: 600_000, timeoutMs: 600_000 };
+  const nodes = await startWithPrimary(t, 2, (at) => ({ ...patient, storage: storageAfter(() => stalls.get(`node${at + 1}`)) }));
+  const [primary, follower] = nodes;
+  const producer = await connectLines(t, primary.port);
+  await producer("SELECT 3");
+  const list = { push: "RPUSH q a b c", read: "LRANGE q 0 -1", content: "[$a $b $c]" };
+  const zset = { push: "ZADD q 1.5 a 2 b inf c", read: "ZRANGE q 0 -1 WITHSCORES", content: "[$a $1.5 $b $2 $c $inf]" };
+  const pops = [
+    ...["BLPOP q 0", "BRPOP other q 0", "BLMPOP 0 1 q LEFT COUNT 2", "BLMPOP 0 2 other q right COUNT 2"].map((pop) => ({ pop, ...list })),
+    ...["BZPOPMIN q 0", "BZPOPMAX q 0", "BZMPOP 0 1 q MIN COUNT 2"].map((pop) => ({ pop, ...zset })),
+  ];
+  for (const node of nodes)
+    for (const { pop, push, read, content } of pops) {
+      const worker = connect(node.port, "127.0.0.1");
+      worker.write(`*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n${pop}\r\n`);
+      await blockedAt(t, primary, 1);
+      let release!: () => void;
+      stalls.set(follower.name, new Promise((resolve) => (release = resolve)));
+      t.teardown(() => release());
+      const pushed = producer(push);
+      await blockedAt(t, primary, 0);
+      await new Promise<void>((resolve) => worker.end(resolve));
+      // Enough round trips for the node to see that the worker has closed its side.
+      for (const _ of range(3)) await send(node.url, "GET", "/livez");
+      release();
+      await pushed;
+      t.deepEqual([await text(worker), await producer(read)], ["+OK\r\n*-1\r\n", content], `${pop} at ${node.name}`);
+      await producer("DEL q");
+    }
 });
 
 /** Keeps a pipeline of each kind of command running, and checks every reply. Returns a function that stops it, and counts the rounds. */
