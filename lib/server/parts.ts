@@ -40,7 +40,7 @@ export interface NodePart {
   onTick?(): void;
 
   /** Before shutdown, while the node still serves: hand its duties to other nodes. Never rejects. */
-  retire?(): Promise<void>;
+  retire?(): Promise<void> | undefined;
   /** Shutdown begins: accept no new work. */
   drain?(): void;
   /** The pending writes are done: stop all timers. */

@@ -29,6 +29,7 @@ const SESSIONS_MAX = 1_024;
 /** Other nodes ask again within this time while they still take this node for the primary. */
 const QUIET_MS = 200;
 const FINISH_MS_MAX = 5_000;
+const HAND_BACK_MS_MAX = 1_000;
 
 const STOPPING = "it is stopping";
 
@@ -61,10 +62,21 @@ export class Inbox {
    */
   async finish(): Promise<void> {
     const startedMs = performance.now();
-    const isDone = (): boolean =>
-      performance.now() - Math.max(this.#calledMs, startedMs) > QUIET_MS && [...this.#sessions.values()].every(({ isEmpty }) => isEmpty);
+    const isDone = (): boolean => performance.now() - Math.max(this.#calledMs, startedMs) > QUIET_MS && !this.hasTasks;
     if (this.#calledMs === -Infinity) return;
     while (!isDone() && performance.now() - startedMs < FINISH_MS_MAX) await pause(QUIET_MS / 10);
+  }
+
+  /** Whether another node has a task here, or a result that it has not fetched. */
+  get hasTasks(): boolean {
+    return [...this.#sessions.values()].some(({ isEmpty }) => !isEmpty);
+  }
+
+  /** Stops while the port is still open, or a job that has just been popped for another node would never get there. */
+  async handBack(): Promise<void> {
+    this.stop();
+    const untilMs = performance.now() + HAND_BACK_MS_MAX;
+    while (this.hasTasks && performance.now() < untilMs) await pause(QUIET_MS / 10);
   }
 
   /** Refuses new calls, and ends watches and blocking commands so that they go on at another holder. */
