@@ -1,42 +1,34 @@
-/** Clients that push numbered jobs and count, with the manual's settings, and that must not notice a planned move of the primary. */
+/** Clients that push numbered jobs and pop them, with the manual's settings, and that must not notice a planned move or stop. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Queue, Worker } from "bullmq";
-import { Redis } from "ioredis";
+import { Queue, Worker, type ConnectionOptions } from "bullmq";
+import { Cluster, Redis } from "ioredis";
+import { Redis as Redis6 } from "ioredis6";
 import { createSentinel } from "redis";
 import type { Teardown } from "../../support/teardown.ts";
 import { needTool } from "../../torture/tools.ts";
+import { Account } from "./account.ts";
 import type { PrimaryCluster } from "./cluster.ts";
 import { environmentOf, FOLDER, startProgram } from "./programs.ts";
-import { keepDoing, Ledger } from "./scenario.ts";
+import { keepDoing } from "./scenario.ts";
 import { BULLMQ, IOREDIS, keepOpen, NODE_REDIS } from "./settings.ts";
 
 type Target = Pick<PrimaryCluster, "name" | "sentinels">;
 type Send = (...words: [command: string, ...args: string[]]) => Promise<unknown>;
+type Open = (account: Account) => Send | Promise<Send>;
 
-/** What one client library has pushed, and what its workers have received. */
-export class Account extends Ledger {
-  readonly received: number[] = [];
-
-  get lost(): number[] {
-    const received = new Set(this.received);
-    return this.acknowledged.filter((job) => !received.has(job));
-  }
-
-  get doubled(): number[] {
-    const seen = new Set<number>();
-    return this.received.filter((job) => seen.size === seen.add(job).size);
-  }
-}
+/** Several producers outrun one worker. With a growing queue, no worker would ever wait in BRPOP. */
+const BACKLOG_MAX = 10;
 
 function push(t: Teardown, account: Account, send: (job: number) => Promise<unknown>): void {
   let next = 0;
   const step = async (): Promise<void> => {
     await sleep(5);
+    if (account.backlog > BACKLOG_MAX) return;
     const job = next++;
     await send(job);
     account.acknowledged.push(job);
   };
-  for (let producers = 0; producers < 3; producers++) keepDoing(t, account, step);
+  for (let producers = 0; producers < 2; producers++) keepDoing(t, account, step);
 }
 
 /** BRPOP loses a job if its reply is lost, so it shows more than a reliable queue does. */
@@ -47,45 +39,66 @@ function pop(t: Teardown, account: Account, key: string, send: Send): void {
   });
 }
 
-function openIoredis(t: Teardown, { name, sentinels }: Target, { note }: Account): Send {
-  const client = keepOpen(new Redis({ name, sentinels, ...IOREDIS })).on("error", note);
-  t.teardown(() => client.disconnect());
-  return (command, ...args) => client.call(command, ...args);
+async function startList(t: Teardown, key: string, open: Open): Promise<Account> {
+  const account = new Account(key);
+  const producer = await open(account);
+  push(t, account, (job) => producer("LPUSH", key, String(job)));
+  pop(t, account, key, await open(account));
+  return account;
 }
 
-async function openNodeRedis(t: Teardown, { name, sentinels }: Target, { note }: Account): Promise<Send> {
-  const client = createSentinel({ name, sentinelRootNodes: [...sentinels], ...NODE_REDIS }).on("error", note);
-  await client.connect();
-  t.teardown(() => client.destroy());
-  return (...words) => client.sendCommand(false, words);
+function onIoredis(t: Teardown, create: () => Redis | Cluster): Open {
+  return ({ note }) => {
+    const client = create();
+    client.on("error", note);
+    t.teardown(() => client.disconnect());
+    return (command, ...args) => client.call(command, ...args);
+  };
 }
 
-function startBullmq(t: Teardown, { name, sentinels }: Target, account: Account): void {
-  const connection = { name, sentinels, ...BULLMQ };
-  const queue = new Queue<number>("moves", { connection }).on("error", account.note);
+function onNodeRedis(t: Teardown, { name, sentinels }: Target): Open {
+  return async ({ note }) => {
+    const client = createSentinel({ name, sentinelRootNodes: [...sentinels], ...NODE_REDIS }).on("error", note);
+    await client.connect();
+    t.teardown(() => client.destroy());
+    return (...words) => client.sendCommand(false, words);
+  };
+}
+
+/** With ioredis 5, the `socketTimeout` of a closed connection later breaks the next one, in the middle of its commands. */
+function startBullmq(t: Teardown, target: Target): Account {
+  const account = new Account("BullMQ");
+  const open = (): ConnectionOptions => {
+    const client = new Redis6({ ...target, ...BULLMQ, maxRetriesPerRequest: null });
+    t.teardown(() => client.disconnect());
+    return client;
+  };
+  const queue = new Queue<number>("moves", { connection: open() }).on("error", account.note);
   const work = ({ data }: { readonly data: number }) => Promise.resolve(account.received.push(data));
-  const worker = new Worker<number>("moves", work, { connection, concurrency: 10, removeOnComplete: { count: 0 } }).on(
-    "error",
-    account.note,
-  );
-  t.teardown(() => Promise.all([queue.disconnect(), worker.close(true)]));
-  push(t, account, (job) => queue.add("job", job).then(() => sleep(50)));
+  const options = { connection: open(), concurrency: 10, removeOnComplete: { count: 0 } };
+  const worker = new Worker<number>("moves", work, options).on("error", account.note);
+  t.teardown(() => worker.close(true));
+  push(t, account, (job) => queue.add("job", job));
+  return account;
 }
 
-export async function startClients(t: Teardown, target: Target): Promise<Record<string, Account>> {
-  const accounts = { ioredis: new Account(), "node-redis": new Account(), "redis-py": new Account(), BullMQ: new Account() };
-  for (const [key, open] of [
-    ["ioredis", openIoredis],
-    ["node-redis", openNodeRedis],
-  ] as const) {
-    const account = accounts[key];
-    const producer = await open(t, target, account);
-    push(t, account, (job) => producer("LPUSH", key, String(job)));
-    pop(t, account, key, await open(t, target, account));
-  }
-  const python = accounts["redis-py"];
+export async function startSentinelClients(t: Teardown, target: Target): Promise<Account[]> {
+  const ioredis5 = onIoredis(t, () => keepOpen(new Redis({ ...target, ...IOREDIS })));
+  const ioredis6 = onIoredis(t, () => keepOpen(new Redis6({ ...target, ...IOREDIS }) as unknown as Redis));
+  const python = new Account("redis-py");
   startProgram(t, python, [needTool("python3-redis"), `${FOLDER}/list_queue.py`, "produce"], environmentOf(target));
-  pop(t, python, "jobs", openIoredis(t, target, python));
-  startBullmq(t, target, accounts.BullMQ);
-  return accounts;
+  pop(t, python, "jobs", await ioredis5(python));
+  const lists = Object.entries({ "ioredis 5": ioredis5, "ioredis 6": ioredis6, "node-redis": onNodeRedis(t, target) });
+  return [...(await Promise.all(lists.map(([key, open]) => startList(t, key, open)))), python, startBullmq(t, target)];
+}
+
+/** Each of them waits for its node to return, and then sends again what was not answered. */
+export function startClientsAtEachNode(t: Teardown, ports: readonly number[]): Promise<Account[]> {
+  const openAt = (port: number) => onIoredis(t, () => new Redis(port, "127.0.0.1", { maxRetriesPerRequest: null }));
+  return Promise.all(ports.map((port, at) => startList(t, `ioredis at node${at + 1}`, openAt(port))));
+}
+
+export function startClusterClients(t: Teardown, ports: readonly number[]): Promise<Account[]> {
+  const open = onIoredis(t, () => new Cluster(ports.map((port) => ({ host: "127.0.0.1", port }))));
+  return Promise.all(ports.map((_, at) => startList(t, `cluster client ${at + 1}`, open)));
 }
