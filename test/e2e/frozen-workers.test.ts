@@ -1,6 +1,8 @@
 /** Workers wait at a real node that then freezes. The node that holds their queue must not keep popping jobs for them. */
 import test, { type ExecutionContext } from "ava";
 import { connectLines } from "../api/redis/resp-client.ts";
+import { NEWEST, releasedProgram } from "../released/releases.ts";
+import { compared } from "../support/explained.ts";
 import { send } from "../support/http.ts";
 import { primaryOf, startProcessCluster } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
@@ -20,8 +22,12 @@ const QUEUES = [
   { wait: "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS {q}stream >", push: (job: number) => `XADD {q}stream * job job${job}` },
 ];
 
-async function play(t: ExecutionContext, holder: NodeProcess, frozen: NodeProcess): Promise<void> {
-  const client = await connectLines(t, holder.port);
+async function play(t: ExecutionContext, holder: NodeProcess, frozen: NodeProcess, tag: string): Promise<void> {
+  const connectTo = async ({ port }: NodeProcess) => {
+    const sendLine = await connectLines(t, port);
+    return (line: string) => sendLine(line.replaceAll("{q}", tag));
+  };
+  const client = await connectTo(holder);
   const blocked = (count: number) =>
     waitFor(`${count} waiting workers`, async () => (await client("INFO clients")).includes(`blocked_clients:${count}\r`), {
       nodes: [holder],
@@ -30,9 +36,9 @@ async function play(t: ExecutionContext, holder: NodeProcess, frozen: NodeProces
   const replies: string[] = [];
   for (const { wait } of QUEUES)
     for (let worker = 0; worker < WORKERS; worker++)
-      (await connectLines(t, frozen.port))(wait).then(
+      (await connectTo(frozen))(wait).then(
         (reply) => replies.push(reply),
-        () => undefined,
+        () => replies.push("closed"),
       );
   await blocked(QUEUES.length * WORKERS);
 
@@ -50,31 +56,36 @@ async function play(t: ExecutionContext, holder: NodeProcess, frozen: NodeProces
     process.kill(frozen.pid, "SIGCONT");
   }
   // The thawed node still serves its workers, or has told them that it has lost them.
-  await client("LPUSH {q}list last");
-  const isOver = async () => replies.some((reply) => reply.includes("last")) || (await client("RPOP {q}list")).includes("last");
-  await waitFor("the last job to be taken", isOver, { nodes: [holder, frozen] });
-  t.deepEqual(
-    replies.filter((reply) => /job\d/.test(reply)),
-    [],
-  );
+  for (const { push } of QUEUES) for (let worker = 0; worker < WORKERS; worker++) await client(push(JOBS + worker));
+  await waitFor("every worker to get a reply", () => replies.length === QUEUES.length * WORKERS, { nodes: [holder, frozen] });
+  const repeated = replies.filter((reply) => Number(/job(\d+)/.exec(reply)?.[1]) < JOBS);
+  t.deepEqual(repeated, []);
+  const left = await client("LRANGE {q}list 0 -1");
+  t.true(...compared([...replies, left].filter((reply) => reply.includes("first")).length, "<=", 1));
 }
 
-test.serial("a frozen follower costs its workers only the jobs of one response", async (t) => {
-  const { nodes } = await startProcessCluster(t, { count: 3, flags: ["--voters=node1,node2,node3"] });
-  const primary = await primaryOf(nodes);
-  await play(
-    t,
-    primary,
-    nodes.find((node) => node !== primary)!,
-  );
-});
+/** The last node is the one that freezes. */
+async function start(t: ExecutionContext, count: number, flag: string, release: string | undefined): Promise<readonly NodeProcess[]> {
+  const last = release === undefined ? {} : { program: await releasedProgram(t, release) };
+  return (await startProcessCluster(t, { count, flags: [flag], each: (at) => (at === count - 1 ? last : {}) })).nodes;
+}
 
-test.serial("so does a frozen node of a ring", async (t) => {
-  const { nodes } = await startProcessCluster(t, { count: 2, flags: ["--copies=1"] });
-  const [first, second] = nodes as [NodeProcess, NodeProcess];
-  const client = await connectLines(t, first.port);
-  await waitFor("the ring to settle", async () => isRingSettled(await Promise.all(nodes.map(statusOf))), { nodes });
-  await client("SET {q}probe 1");
-  const isFirst = (await first.status())?.keysHere === 1;
-  await (isFirst ? play(t, first, second) : play(t, second, first));
-});
+for (const [version, release] of Object.entries({ "this version": undefined, "the previous release": NEWEST })) {
+  test.serial(`a frozen follower of ${version} costs its workers only the jobs of one response`, async (t) => {
+    const nodes = await start(t, 3, "--voters=node1,node2,node3", release);
+    await primaryOf(nodes);
+    await nodes[0]!.client.request("POST", "/v1/primary?to=node1");
+    await play(t, await primaryOf(nodes), nodes[2]!, "{q}");
+  });
+
+  test.serial(`so does a frozen node of ${version} on a ring`, async (t) => {
+    const nodes = await start(t, 2, "--copies=1", release);
+    const [holder, frozen] = nodes as [NodeProcess, NodeProcess];
+    await waitFor("the ring to settle", async () => isRingSettled(await Promise.all(nodes.map(statusOf))), { nodes });
+    const client = await connectLines(t, holder.port);
+    let tags = 0;
+    const isHeld = async () => (await client(`SET {${++tags}}probe 1`)) === "+OK" && (await holder.status())?.keysHere === 1;
+    await waitFor("a tag of the first node", isHeld, { nodes });
+    await play(t, holder, frozen, `{${tags}}`);
+  });
+}
