@@ -15,7 +15,7 @@ const TIMED =
 
 /** To peers and clients with short timeouts, a starved node is down. These files need such timeouts, so nothing runs beside them. */
 export const ALONE =
-  /^test\/(torture\/primary\/campaign|torture\/members|interop\/failover\/(cut|many-clients|moves)|e2e\/many-clients|server\/primary\/(cut-off|one-history|slow))/;
+  /^test\/(torture\/primary\/campaign|torture\/members|interop\/failover\/(cut|many-clients|moves)|e2e\/(many-clients|story)|server\/primary\/(cut-off|one-history|slow))/;
 
 /** Started last, one of these would run alone at the end. Measured times replace this guess (parts.mjs). */
 export const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;

@@ -5,17 +5,15 @@ import test from "ava";
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import type { RingReport, RingStatus } from "../../lib/core/interface/ring-status.ts";
 import { fillCertificateFolder } from "../../lib/net/auth/certificate-folder.ts";
-import { startRedisServer } from "../api/redis/compare.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
-import { primaryStatus } from "../server/primary/support.ts";
 import { startEtcd } from "../support/etcd.ts";
 import { freePorts } from "../support/ports.ts";
 import { isRingSettled } from "../support/rings.ts";
 import { certificatesFor, clusterKeyFile, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
-import { DONE, EXAMPLES, examplesIn, Scene } from "./manual.ts";
-import { readText } from "./test-lesson.ts";
+import { DEPLOYED_PAGES, examplesIn } from "./blocks.ts";
+import { DONE, EXAMPLES, Scene } from "./manual.ts";
 import { compared } from "../support/explained.ts";
 
 needTool("mosquitto_pub");
@@ -25,6 +23,14 @@ needTool("redis-server");
 const NOT_RUN: Readonly<Record<string, string>> = {
   "sudo apt install etcd-server": "changes the machine; npm run test:full installs the same package",
   "npm install mqtt aedes": "needs the registry; both packages are development dependencies",
+};
+
+/** The story plays mistakes.md on the deployed voters. This file plays it in every mode, with local nodes. */
+const LOCAL_NODES = {
+  $CONCORD_NODE: "http://localhost:8001",
+  "journalctl -u concord": "cat node1.log node2.log node3.log",
+  "/var/lib/concord": "data/node3",
+  "=n3": "=node3",
 };
 
 /** Repeats an action until the command that runs in the background has noticed it. */
@@ -49,8 +55,7 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   await notices(scene, "hello", () => scene.page("redis", { from: "PUBLISH" }));
   await scene.page("collections");
   await waitFor("BLPOP to return", () => scene.lastLines.includes("send mail"));
-  for (const page of ["default-mode", "scripts", "http", "http-v1", "expiry", "retries", "restarting", "disks", "monitoring"])
-    await scene.page(page);
+  for (const page of ["default-mode", "scripts", "http", "http-v1", "expiry", "disks", "monitoring"]) await scene.page(page);
   await notices(scene, "event: push", () => put(scene, "hello"));
   await scene.page("command-line");
   await scene.page("upgrading");
@@ -67,12 +72,7 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   scene.replace({ "consul kv export": "cat consul.json", "localhost:6379": "localhost:8002" });
   await scene.page("import-export");
   await scene.page("membership", { before: "10.0.0.3" });
-  await scene.page("backups", { before: "--data" });
-  await Promise.all([scene.stop(), first.stop(), second.stop()]);
-  await scene.prepare("rm -r data");
-  await scene.page("backups", { from: "--data" });
-  await scene.node(8001, { name: "node1", folder: scene.path("data/node1") });
-  t.deepEqual(await getJson(scene, "/v1/kv/user/ada"), { name: "Ada" });
+  await scene.page("backups");
 });
 
 async function fetchFromNode3(scene: Scene): Promise<void> {
@@ -84,6 +84,7 @@ async function fetchFromNode3(scene: Scene): Promise<void> {
 for (const [mode, flag] of Object.entries({ "the default mode": "", voters: "--voters=node1,node2,node3", "a ring": "--copies=2" }))
   test.serial(`after a mistake, with ${mode}: the keys return, and a running writer loses nothing`, async (t) => {
     const scene = await Scene.open(t);
+    scene.replace(LOCAL_NODES);
     const serve = (n: number, peers: string) =>
       scene.prepare(`concord serve --id=node${n} --port=800${n} --pingfreq=1 --timeout=2 --peers=${peers} ${flag} | tee node${n}.log`);
     await Promise.all([1, 2, 3].map((n) => serve(n, "http://localhost:8001,http://localhost:8002,http://localhost:8003")));
@@ -149,6 +150,7 @@ for (const [mode, flag] of Object.entries({ "the default mode": "", voters: "--v
 
 test.serial("after a mistake, the writes that only an absent member has count once", async (t) => {
   const scene = await Scene.open(t);
+  scene.replace(LOCAL_NODES);
   const peers = [8001, 8003].map((port) => `http://localhost:${scene.port(port)}`);
   const start = (n: number) => scene.node(8000 + n, { name: `node${n}`, folder: scene.path(`data/node${n}`), peers });
   const [first, third] = [await start(1), await start(3)];
@@ -206,13 +208,14 @@ test.serial("the pages that start one node: the console, embedding and gRPC", as
 
 test.serial("the pages with keys, tokens and TLS", async (t) => {
   const scene = await Scene.open(t);
-  scene.replace({ "n2.example.org:8001": "127.0.0.1:8002", "n2.example.org,n3.example.org": "127.0.0.1", "n1.example.org": "localhost" });
+  scene.replace({ "n2.example.org,n3.example.org": "127.0.0.1", "n1.example.org": "localhost" });
   scene.replace({ "0.0.0.0": "127.0.0.1", "10.0.0.1:8001": "127.0.0.1:8002", "10.0.0.3": "127.0.0.1" });
-  await scene.page("security", { before: "concord get" });
+  await scene.page("security");
+  const tls = "--tls-cert=certs/localhost.crt --tls-key=certs/localhost.key --tls-ca=certs/ca.crt";
+  await scene.prepare(`concord serve --port=8001 --peers= --cluster-key-file=cluster.key --token-file=tokens ${tls}`);
   const token = /^rw (\S+)/m.exec(readFileSync(scene.path("tokens"), "utf8"))![1]!;
   scene.replace({ $TOKEN: token });
   await scene.prepare('redis-cli -p 8001 --tls --cacert certs/ca.crt -a "$TOKEN" SET hello world');
-  await scene.page("security", { from: "concord get" });
   await scene.page("grpc", { from: "$TOKEN" });
   t.is((await scene.page("redis", { from: "--tls", before: "SUBSCRIBE" })).at(-1), "world");
   await scene.stop();
@@ -341,29 +344,11 @@ test.serial("the cluster client with TLS and a token", async (t) => {
   t.deepEqual(await scene.page("ring", { from: "dnsLookup", around: ["", use] }), ["localhost,localhost Bern"]);
 });
 
-test.serial("the page that replaces Redis and Sentinel", async (t) => {
-  const [scene, redisPort] = await Promise.all([Scene.open(t), startRedisServer(t)]);
-  await (
-    await connectLines(t, redisPort)
-  )("RPUSH jobs imported");
-  scene.replace({ "localhost:6379": `127.0.0.1:${redisPort}` });
-  const flags = readText("examples/manual/from-redis.md").match(/(?<=^- `)--\S+(?=`)/gm)!;
-  for (const { text } of EXAMPLES.filter((one) => one.page === "voters" && one.text.startsWith("concord serve")))
-    await scene.prepare(text.replace(" --peers", ` ${flags.join(" ")} --peers`));
-  const urls = [8001, 8002, 8003].map((port) => ({ url: `http://127.0.0.1:${scene.port(port)}` }));
-  const allFollow = async () => (await Promise.all(urls.map(primaryStatus))).every(({ copies }) => copies.length === 2);
-  await waitFor("two followers", allFollow);
-  await waitFor("a voter to spare", async () => (await primaryStatus(urls[0]!)).voters?.spare === 1);
-  await scene.page("from-redis", { from: "concord status", around: ["", "redis.disconnect(); process.exit();"] });
-  t.deepEqual(await getJson(scene, "/v1/kv/jobs"), ["imported", "send mail"]);
-  t.like(await primaryStatus(urls[0]!), { role: "primary" });
-  t.deepEqual(await scene.page("applications", { around: ["", "process.exit();"] }), ["welcome-7"]);
-  t.deepEqual(await getJson(scene, "/v1/kv/bull:mail:wait"), ["welcome-7"]);
-});
-
-test.serial("the pages of voters and locks", async (t) => {
+test.serial("the pages of voters, job queues and locks", async (t) => {
   const scene = await Scene.open(t);
   await scene.page("voters");
+  t.deepEqual(await scene.page("applications", { around: ["", "process.exit();"] }), ["welcome-7"]);
+  t.deepEqual(await getJson(scene, "/v1/kv/bull:mail:wait"), ["welcome-7"]);
   scene.write("nightly.sh", "#!/bin/sh\n");
   chmodSync(scene.path("nightly.sh"), 0o755);
   const given = `import { connect } from "concord/client"; const client = connect("http://localhost:8001");
@@ -380,7 +365,7 @@ test.serial("the page of two nodes", async (t) => {
 });
 
 test.serial("every command and program in the manual has run", (t) => {
-  const left = EXAMPLES.filter((example) => !DONE.has(example));
+  const left = EXAMPLES.filter((example) => !DONE.has(example) && !DEPLOYED_PAGES.includes(example.page));
   t.true(...compared(DONE.size, ">", 50));
   const unexplained = left.filter(({ text }) => !Object.hasOwn(NOT_RUN, text)).map(({ page, text }) => `${page}: ${text}`);
   t.deepEqual(unexplained, [], "add these to a test in this file");

@@ -13,51 +13,14 @@ import { grpcClient } from "../api/grpc/support.ts";
 import { LOADER, moduleUrl } from "../support/launch.ts";
 import { waitFor } from "../support/wait.ts";
 import { listFiles } from "../tidy/tree.ts";
+import { examplesIn, fits, type Example } from "./blocks.ts";
 import type { Clone, Terminal } from "./clone.ts";
 import { plain, PORTS, Translation } from "./compare.ts";
-import { readFences } from "./lesson.ts";
 import { cloneFor, readText } from "./test-lesson.ts";
-
-export interface Example {
-  /** The file's name without `.md`, or its path if it is not in examples/manual. */
-  readonly page: string;
-  /** `program`: JavaScript or TypeScript. `unknown`: a block of another language, which no test can run. */
-  readonly kind: "command" | "program" | "unknown";
-  readonly text: string;
-  /** Lines to type at the command's prompt. */
-  readonly input: readonly string[];
-  /** Lines that the command must print. */
-  readonly shown: readonly string[];
-}
-
-/** These blocks are data or output. */
-const NOT_CODE = /^(?:text|json|mermaid)$/;
-
-export function examplesIn(page: string, markdown: string): Example[] {
-  return readFences(markdown.split("\n"), undefined).flatMap(({ language, lines }): Example[] => {
-    const example = { page, kind: "command", text: lines.join("\n"), input: [], shown: [] } as const;
-    if (NOT_CODE.test(language)) return [];
-    if (language === "sh") return commandsIn(example.text).map((text) => ({ ...example, text }));
-    if (language !== "console") return [{ ...example, kind: /^[jt]s$/.test(language) ? "program" : "unknown" }];
-    return example.text.split(/\n(?=\$ )/).map((part) => {
-      const [first = "", ...rest] = (part.startsWith("$ ") ? part : `$ concord console --port=0 --memory\n${part}`).split("\n");
-      const input = rest.filter((line) => line.startsWith("> ")).map((line) => line.slice(2));
-      return { ...example, text: first.slice(2), input, shown: rest.filter((line) => !/^(?:> |…$)/.test(line)) };
-    });
-  });
-}
-
-/** A command ends at a line break that is outside quotes. */
-function commandsIn(script: string): string[] {
-  return Array.from(script.matchAll(/(?:\\[^]|"[^"]*"|'[^']*'|[^\n])+/g), ([text]) => text.trim()).filter((text) => text !== "");
-}
-
-/** This page needs systemd and several machines. */
-const NOT_RUN = "examples/manual/deploying.md";
 
 export const EXAMPLES: readonly Example[] = ["examples/manual", "cmd", "lib"]
   .flatMap(listFiles)
-  .filter((path) => path.endsWith(".md") && path !== NOT_RUN)
+  .filter((path) => path.endsWith(".md"))
   .concat("examples/teaching/local-cluster.md")
   .flatMap((page) => examplesIn(page.replace(/^examples\/manual\/(.*)\.md$/, "$1"), readText(page)))
   // readme.ts runs the README's commands.
@@ -66,7 +29,7 @@ export const EXAMPLES: readonly Example[] = ["examples/manual", "cmd", "lib"]
 /** The examples that have succeeded in this process. */
 export const DONE = new Set<Example>();
 
-const SERVER = /\bconcord(?: serve| up| &|$)|^npm start/;
+const SERVER = /(?<!lib\/)\bconcord(?: serve| up| &|$)|^npm start/;
 const EXIT_LINE = /^exit code (\d+)$/;
 /** Addresses in the pages that are not this test's own. */
 const FOREIGN = /example\.org|\b(?:10\.0\.0\.\d|0\.0\.0\.0)\b|\/\/etcd\d|(?<![\w.])(?:1883|2379|6379|50051|700\d|808\d)(?![\w.])/;
@@ -146,7 +109,7 @@ export class Scene {
     if (start < 0 || end < 0) throw new Error(`${page} has no example with ${JSON.stringify(start < 0 ? from : before)}`);
     let lines: readonly string[] = [];
     for (const example of all.slice(start, end)) {
-      if (example.kind === "unknown") continue;
+      if (example.kind === "unknown" || example.kind === "script") continue;
       lines = example.kind === "program" ? await this.#program(example, around) : await this.#command(example);
       DONE.add(example);
     }
@@ -245,9 +208,4 @@ export class Scene {
 /** Also masks the leader, which etcd chooses. */
 function masked(line: string): string {
   return plain(line.replace(/leader is \w+/g, "…"));
-}
-
-function fits(printed: string, shown: string): boolean {
-  const parts = shown.split("…").map((part) => part.replace(/[^\w ]/g, "\\$&"));
-  return new RegExp(`^${parts.join(".*")}$`).test(printed);
 }

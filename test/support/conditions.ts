@@ -10,6 +10,12 @@ export const testWithNamespaces = serialTestIf(
   "Linux, and permission to create user and network namespaces, with unshare",
 );
 
+/** A user namespace would have only one user. */
+export const testAsRoot = serialTestIf(
+  () => process.getuid?.() === 0 && spawnSync("unshare", ["--net", "--mount", "--pid", "--fork", "--mount-proc", "true"]).status === 0,
+  "Linux, root, and permission to create namespaces, with unshare",
+);
+
 /** The flag of `unshare` that lets a process mount a disk that only it can see. */
 export function unshareFlag(): string | undefined {
   return ["-m", "-rm"].find((flag) => spawnSync("unshare", [flag, "mount", "-t", "tmpfs", "none", tmpdir()]).status === 0);
