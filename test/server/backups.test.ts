@@ -64,6 +64,28 @@ test("a node makes a backup when one is due, also after a restart, and keeps the
   t.deepEqual(lines, []);
 });
 
+test("backups that a wrong clock has dated in the future are named, and neither delay nor displace new ones", async (t) => {
+  const folder = await temporaryFolder(t);
+  const { common, pass } = createFixture();
+  const future = ["n-2027-01-01T00-00-00Z.backup", "n-2027-01-02T00-00-00Z.backup"];
+  for (const name of ["n-2025-12-30T00-00-00Z.backup", "n-2025-12-31T00-00-00Z.backup", ...future]) await writeFile(join(folder, name), "");
+  const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n", heal: async () => undefined };
+  const backups = createBackups({ ...options, plan: { folder, everyMs: 24 * HOUR_MS, keep: 2 } });
+  const tick = async (): Promise<void> => {
+    backups.onTick();
+    await waitFor("the backup to end", () => backups.view()?.running === false);
+  };
+  await tick();
+  t.is(backups.view()?.newestMs, Date.UTC(2025, 11, 31), "the metric's time comes from the files");
+  await tick();
+  pass(24 * HOUR_MS);
+  await tick();
+  t.deepEqual(await readdir(folder), ["n-2026-01-02T00-00-00Z.backup", "n-2026-01-03T00-00-00Z.backup", ...future]);
+  t.regex(backupProblems(backups.view()!).join(), /dated in the future.*n-2027-01-01T00-00-00Z.backup, n-2027-01-02/);
+  for (const name of future) await rm(join(folder, name));
+  await waitFor("the report to end", () => (backups.onTick(), backupProblems(backups.view()!).length === 0));
+});
+
 test("a failed backup is reported, deletes no older backup, and is retried", async (t) => {
   const home = await temporaryFolder(t);
   const folder = join(home, "backups");

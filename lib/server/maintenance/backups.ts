@@ -54,6 +54,9 @@ const RETRY_MS = 10 * 60_000;
 /** The same after a partition or etcd was unavailable, which passes by itself. */
 const RETRY_SOON_MS = 10_000;
 
+/** A name that is only this far ahead comes from an ordinary correction of the clock. */
+const CLOCK_ERROR_MS = 60_000;
+
 const BEHIND = "this node had not caught up with its peers since its start, so it may have lacked their writes";
 
 /** After the reason of a failure, the connection stays for this long, so that `concord backup` can still read it. */
@@ -136,12 +139,23 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
   /** Monotonic time. Undefined until the folder has been read. */
   let dueMs: number | undefined;
 
+  let newestMs: number | undefined;
+  let future: readonly string[] = [];
+
+  /** Oldest first. It leaves out those that a wrong clock has dated in the future, or they would outlast every new backup. */
+  const listPast = async (): Promise<string[]> => {
+    const all = await listBackups(folder, names);
+    const untilMs = clock.now().wallMs + CLOCK_ERROR_MS;
+    const past = all.filter((name) => names.timeOf(name)! <= untilMs);
+    future = all.slice(past.length);
+    newestMs = names.timeOf(past.at(-1) ?? "");
+    return past;
+  };
+
   const findDue = async (): Promise<void> => {
+    await listPast();
     const { wallMs, monotonicMs } = clock.now();
-    const newest = (await listBackups(folder, names)).at(-1);
-    const sinceMs = newest === undefined ? Infinity : wallMs - names.timeOf(newest)!;
-    // A backup dated in the future was named by a wrong clock.
-    dueMs = monotonicMs + (sinceMs < 0 ? everyMs : Math.max(0, everyMs - sinceMs));
+    dueMs = monotonicMs + Math.max(0, everyMs - (wallMs - (newestMs ?? -Infinity)));
   };
 
   /** Only one backup runs at a time, so any existing draft was left by a killed process. */
@@ -171,8 +185,8 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
       failed = undefined;
       lostKeys = writer.lostKeys.count;
       // An older backup may have the only copy of a lost key.
-      const old = lostKeys > 0 ? [] : (await listBackups(folder, names)).slice(0, -keep);
-      for (const name of old) await rm(join(folder, name), { force: true });
+      const old = (await listPast()).slice(0, -keep).filter((name) => name !== names.nameAt(nowMs));
+      for (const name of lostKeys > 0 ? [] : old) await rm(join(folder, name), { force: true });
     } catch (error) {
       // The copy became incomplete meanwhile, as a new voter's does when the history begins. The schedule waits for that as usual.
       if (causes.length > 0) dueMs = dueSinceMs;
@@ -196,9 +210,12 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
     view() {
       const waiting = waitingNow();
       const problems = { ...(failed && { failed }), ...(waiting && { waiting }), ...(lostKeys > 0 && { lostKeys }) };
-      return { folder, everyMs, keep, running, ...(last && { last }), ...problems };
+      const files = { ...(newestMs !== undefined && { newestMs }), ...(future.length > 0 && { future }) };
+      return { folder, everyMs, keep, running, ...(last && { last }), ...files, ...problems };
     },
     onTick() {
+      // The report ends when the operator has moved them away.
+      if (future.length > 0 && !running) void listPast();
       if (running || options.stopping.aborted || (dueMs !== undefined && clock.now().monotonicMs < dueMs)) return;
       if (dueMs !== undefined && obstacles().length > 0) return;
       running = true;
@@ -208,12 +225,14 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
 }
 
 /** What an operator must know about the scheduled backups. A short wait, as after the start of a new node, is no problem. */
-export function backupProblems({ folder, everyMs, failed, waiting, lostKeys }: BackupsView): string[] {
+export function backupProblems({ folder, everyMs, failed, waiting, lostKeys, future }: BackupsView): string[] {
   const problems = failed === undefined ? [] : [`the last backup into ${folder} has failed: ${failed.why}`];
   if (waiting !== undefined && waiting.forMs >= Math.min(everyMs, RETRY_MS))
     problems.push(`the backup into ${folder} is overdue, because ${waiting.why}`);
   if (lostKeys !== undefined)
     problems.push(`the last backup lacks keys that the disk has lost (${lostKeys}), so ${folder} keeps all older ones; see concord scrub`);
+  if (future !== undefined)
+    problems.push(`${folder} holds backups that are dated in the future, and are never deleted: ${future.join(", ")}. Move or delete them`);
   return problems;
 }
 

@@ -76,10 +76,8 @@ export function createMaintenance({ node, plan, disk, fail, ...deps }: Maintenan
         "Free space inside the data file. Absent for an in-memory node.",
         () => compactions.view()?.emptyBytes,
       ),
-      gauge(
-        "concord_backup_timestamp_seconds",
-        "Start time of the last successful scheduled backup of this process, in Unix seconds.",
-        () => seconds(backups.view()?.last?.atMs),
+      gauge("concord_backup_timestamp_seconds", "Start time of the newest scheduled backup in the folder, in Unix seconds.", () =>
+        seconds(backups.view()?.newestMs),
       ),
       gauge("concord_backup_failed", "1 if the last scheduled backup failed, otherwise 0.", () => {
         const scheduled = backups.view();
