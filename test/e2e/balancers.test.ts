@@ -1,4 +1,4 @@
-/** Our client behind proxies that we do not ship: HAProxy with round robin, and an nginx that rewrites paths. */
+/** Our client behind proxies that we do not ship: HAProxy with round robin or least connections, and an nginx that rewrites paths. */
 import { spawn } from "node:child_process";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -10,13 +10,14 @@ import { connect } from "../support/patience.ts";
 import { freePort } from "../support/ports.ts";
 import { contentOf, sameHash, startProcessCluster } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
+import { openProxy } from "../support/proxy.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 
-async function roundRobin(t: ExecutionContext, mode: string, nodes: readonly NodeProcess[]): Promise<string> {
+async function balance(t: ExecutionContext, mode: string, rule: string, nodes: readonly NodeProcess[]): Promise<string> {
   const [file, port] = [join(await temporaryFolder(t), "haproxy.cfg"), await freePort()];
-  const settings = [`bind 127.0.0.1:${port}`, `mode ${mode}`, "balance roundrobin", "option redispatch 1"];
+  const settings = [`bind 127.0.0.1:${port}`, `mode ${mode}`, `balance ${rule}`, "option redispatch 1"];
   const timeouts = ["connect", "client", "server"].map((name) => `timeout ${name} 2m`);
   const servers = nodes.map((node) => `server ${node.name} 127.0.0.1:${node.port} check inter 300ms`);
   await writeFile(file, ["listen nodes", ...settings, ...timeouts, ...servers, ""].join("\n"));
@@ -28,12 +29,12 @@ async function roundRobin(t: ExecutionContext, mode: string, nodes: readonly Nod
 
 const shown = (mirror: Mirror<unknown>): Record<string, unknown> => Object.fromEntries(mirror);
 
-for (const mode of ["http", "tcp"])
-  test.serial(`behind round robin in mode ${mode}, live mirrors equal their nodes through a cut, a death and a restart`, async (t) => {
+for (const [rule, mode] of ["roundrobin", "leastconn"].flatMap((one) => ["http", "tcp"].map((other) => [one, other] as const)))
+  test.serial(`behind ${rule} in mode ${mode}, live mirrors equal their nodes through a cut, a death and a restart`, async (t) => {
     const cluster = await startProcessCluster(t, { count: 2, proxied: true, flags: ["--insecure"] });
     const { nodes } = cluster;
     const [a, b] = nodes as [NodeProcess, NodeProcess];
-    const url = await roundRobin(t, mode, nodes);
+    const url = await balance(t, mode, rule, nodes);
     const allShow = async (what: string, node: NodeProcess): Promise<void> => {
       const content = { ...(await contentOf(node)) };
       await waitFor(what, () => mirrors.every((mirror) => mirror.state !== "reconnecting" && isDeepStrictEqual(shown(mirror), content)));
@@ -66,6 +67,25 @@ for (const mode of ["http", "tcp"])
     await waitFor("live mirrors", () => mirrors.every(({ state }) => state === "live"));
     t.deepEqual(shown(mirrors[0]!), { flag: "newer" });
   });
+
+test.serial("a mirror whose listing always comes from another node shows it, is not live, and keeps trying", async (t) => {
+  const cluster = await startProcessCluster(t, { count: 2, proxied: true, flags: ["--insecure"] });
+  const [a, b] = cluster.nodes as [NodeProcess, NodeProcess];
+  await a.client.put("flag", "old");
+  await sameHash([a, b]);
+  cluster.cut();
+  await a.client.put("flag", "new");
+  const [port, listed] = [await freePort(), await openProxy(t, b.port)];
+  const routes = `location /v1/watch { proxy_pass ${a.url}; proxy_buffering off; } location / { proxy_pass ${listed.url}; }`;
+  await startNginx(t, `server { listen 127.0.0.1:${port}; ${routes} }`, port);
+  const mirror = connect(`http://127.0.0.1:${port}`).mirror();
+  t.teardown(() => mirror.close());
+  await mirror.ready;
+  t.deepEqual([mirror.state, shown(mirror)], ["reconnecting", { flag: "old" }]);
+  listed.targetPort = a.port;
+  await waitFor("a live mirror", () => mirror.state === "live");
+  t.deepEqual(shown(mirror), { flag: "new" });
+});
 
 test.serial("a key that a proxy would turn into another is refused, and others pass", async (t) => {
   const node = (await startProcessCluster(t, { count: 1, flags: ["--insecure"] })).nodes[0]!;

@@ -17,8 +17,11 @@ type ReadCalls = Pick<Calls<Record<string, unknown>>, "read"> & { readonly watch
 
 const KEYS_MAX = 100_000;
 
-/** For each page. Round robin reaches the same node again much sooner. */
-const BALANCED_ATTEMPTS_MAX = 20;
+/** How many requests for one page are sent together, in turn. A balancer that counts connections spreads only those that overlap. */
+const BURSTS = [1, 1, 1, 1, 4, 12];
+
+/** A listing is costly, and the balancer may never lead to the watched node. */
+const DOUBT_BACKOFFS = 10;
 
 export function createMirror(nodes: Nodes, store: ReadCalls): (options?: MirrorOptions) => Mirror<unknown> {
   return (options = {}) => new LiveMap(nodes, store, options);
@@ -52,11 +55,7 @@ class LiveMap implements Mirror<unknown> {
         reject(error);
         this.close();
       };
-      const fill = (): void => {
-        this.#fill().then((isFilled) => {
-          if (isFilled) resolve();
-        }, end);
-      };
+      const fill = (): void => void this.#fill(resolve).catch(end);
       this.#watch.opened.then(fill, end);
       this.#follow(fill).catch(end);
     });
@@ -140,31 +139,30 @@ class LiveMap implements Mirror<unknown> {
     return true;
   }
 
-  /** Returns false if a newer load has superseded this one. */
-  async #fill(): Promise<boolean> {
-    const filling = this.#contents.fill();
+  /** Ends when the contents are right, or a newer load has superseded this one. A listing from another node is shown meanwhile. */
+  async #fill(onShown: () => void): Promise<void> {
+    let filling = this.#contents.fill();
     for (let failures = 0; filling.isCurrent(); failures++) {
-      const isFilled = await this.#list(filling).catch(catchTransient);
-      if (isFilled !== FAILED) return isFilled;
-      await pause(backoffMs(failures), this.#closing.signal);
+      const listed = await this.#list(filling).catch(catchTransient);
+      if (listed !== FAILED && filling.finish()) {
+        if (listed.isFromOther) filling = this.#contents.fill();
+        this.#wasFilled = true;
+        this.#notify();
+        onShown();
+      }
+      if (filling.isCurrent()) await pause(backoffMs(failures) * (listed === FAILED ? 1 : DOUBT_BACKOFFS), this.#closing.signal);
     }
-    return false;
   }
 
-  async #list(filling: Filling): Promise<boolean | typeof FAILED> {
+  async #list(filling: Filling): Promise<Listed | typeof FAILED> {
     const { node, run } = this.#watch;
     const nodes = node === undefined ? this.#nodes : this.#nodes.at(node);
     if (this.#wasFilled && this.size > 0 && (await this.#mayLackKeys(nodes))) return FAILED;
-    for await (const { key, value } of listKeys(run === undefined ? nodes : atRun(nodes, run, filling), {
-      prefix: this.#prefix,
-      signal: this.#closing.signal,
-    })) {
-      if (!filling.add(key, value)) return false;
-    }
-    if (!filling.finish()) return false;
-    this.#wasFilled = true;
-    this.#notify();
-    return true;
+    const listed = { isFromOther: false };
+    const options = { prefix: this.#prefix, signal: this.#closing.signal };
+    for await (const { key, value } of listKeys(run === undefined ? nodes : atRun(nodes, run, filling, listed), options))
+      if (!filling.add(key, value)) break;
+    return listed;
   }
 
   /** A node that has started empty and has not heard from a peer serves what it has. The old contents are better than that. */
@@ -189,19 +187,28 @@ class LiveMap implements Mirror<unknown> {
   }
 }
 
-/** Asks a load balancer again until the watched node answers. Another node may lack a change that the watch will never report. */
-function atRun(nodes: Nodes, run: string, filling: Filling): Nodes {
+interface Listed {
+  /** A page has come from another node than the watched one. It may lack a change that the watch will never report. */
+  isFromOther: boolean;
+}
+
+/** Asks a load balancer again until the watched node answers. If that fails, it notes so in `listed`, and takes another node's page. */
+function atRun(nodes: Nodes, run: string, filling: Filling, listed: Listed): Nodes {
   const request: Nodes["request"] = async (attempt) => {
     // A balancer of connections chooses again only for a new one.
     const again = { ...attempt, request: { ...attempt.request, headers: { connection: "close" } } };
-    for (let attempts = 1; ; attempts++) {
-      const reply = await nodes.request(attempts === 1 ? attempt : again);
-      if (reply.headers.get("concord-run") === run || !filling.isCurrent()) return reply;
-      if (attempts < BALANCED_ATTEMPTS_MAX) continue;
-      const problem = `a mirror may be outdated, because ${reply.node} has sent its watch and its listing to different nodes`;
-      warnOnce(problem, () => "make the load balancer keep each client on one node");
-      return reply;
+    const isWatched = ({ headers }: typeof reply): boolean => headers.get("concord-run") === run;
+    let reply = await nodes.request(attempt);
+    for (const size of BURSTS) {
+      if (isWatched(reply) || listed.isFromOther || !filling.isCurrent()) return reply;
+      const replies = await Promise.all(Array.from({ length: size }, () => nodes.request(again)));
+      reply = replies.find(isWatched) ?? reply;
     }
+    if (isWatched(reply)) return reply;
+    listed.isFromOther = true;
+    const problem = `a mirror may be outdated, because ${reply.node} has sent its watch and its listing to different nodes`;
+    warnOnce(problem, () => "make the load balancer keep each client on one node");
+    return reply;
   };
   return { ...nodes, request };
 }
