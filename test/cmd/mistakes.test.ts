@@ -249,6 +249,18 @@ test("--overwrite rolls a changed deadline back, in any database and for any siz
   t.is(await run("--overwrite"), "0 keys restored, 4 unchanged\n");
 });
 
+test("--overwrite rolls a field's changed deadline back", async (t) => {
+  const { send, at, file } = await start(t, ["HSET h cut 1 same two lasting 3", "HEXPIRE h 864000 FIELDS 2 cut same"]);
+  await runCommand(backup, [file, at]);
+  await send("HEXPIRE h 600 FIELDS 1 cut");
+  const run = async (...flags: string[]) => (await runCommand(restore, [file, at, "--overwrite", ...flags])).stdout;
+  t.regex(await run("--dry-run"), /1 to overwrite/);
+  t.regex(await send("HTTL h FIELDS 1 cut"), /^\[:(?:5\d\d|600)\]$/);
+  t.is(await run(), "1 key restored, 0 unchanged\n");
+  t.regex(await send("HTTL h FIELDS 3 cut same lasting"), /:86\d{4}\W+86\d{4}\W+-1\]$/);
+  t.is(await run(), "0 keys restored, 1 unchanged\n");
+});
+
 test("a restore warns of a member that is away, before it writes", async (t) => {
   const [a, b] = await startCluster(t, 2, (at) => ({ name: "ab"[at]! }));
   const peerIs = (status: string) => until(`b to be ${status}`, () => a!.kv.status().peers[0]?.status === status, [a!]);

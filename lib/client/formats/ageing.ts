@@ -28,11 +28,18 @@ export function aged(parsed: Parsed, ageMs: number, revives = false): Parsed | u
   return { ...parsed, fields: jsonObject([...first]).slice(1) };
 }
 
-/** The TTL of a record's visible value. */
-export function ttlMsOf({ fields }: ImportRecord): number | undefined {
+export interface Ttls {
+  readonly ttlMs: number | undefined;
+  readonly fieldTtlsMs: ReadonlyMap<string, number>;
+}
+
+/** The TTLs of a record's visible value and of its fields; undefined for most records without any. */
+export function ttlsOf({ fields }: ImportRecord): Ttls | undefined {
   const checked = MAY_EXPIRE.test(fields) ? validateJson(`{${fields}`, { depthMax: DEPTH_MAX }) : undefined;
-  const seconds = checked?.ok === true ? membersOf(checked.text)?.get("ttl") : undefined;
-  return seconds === undefined ? undefined : Number(seconds) * 1_000;
+  const members = checked?.ok === true ? membersOf(checked.text) : undefined;
+  if (members === undefined) return undefined;
+  const ofFields = Array.from(membersOf(members.get("fieldTtls") ?? "") ?? [], ([name, json]) => [name, Number(json) * 1_000] as const);
+  return { ttlMs: members.has("ttl") ? Number(members.get("ttl")) * 1_000 : undefined, fieldTtlsMs: new Map(ofFields) };
 }
 
 /** Returns false if no time is left. */

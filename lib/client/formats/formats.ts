@@ -104,7 +104,7 @@ export const FORMATS: readonly Format[] = [
     samples: ['{"a":1,"b":{"c":2}}'],
     match: ({ json }, { format }) =>
       json !== undefined && (format === "object" ? json.kind !== "array" : json.kind === "object" && !hasTypedId(json))
-        ? { read: readMembers }
+        ? { read: format === undefined && isByDatabase(json) ? readDatabases : readMembers }
         : undefined,
   },
   {
@@ -151,6 +151,18 @@ async function matchPairs({ json, text, sample }: Probe, { format }: FileOptions
 const readDoubtfulPairs: Reader = (text, report) => {
   report.warn("the values look like base64, and are not decoded: for an export of Consul, add --format=consul");
   return readPairs(text, report);
+};
+
+/** As in `{"0":{"k":"v"}}`, which several tools for Redis write. */
+function isByDatabase({ members }: JsonShape): boolean {
+  return members.size > 0 && [...members].every(([name, json]) => /^(?:db)?(?:1[0-5]|\d)$/.test(name) && json.startsWith("{"));
+}
+
+const readDatabases: Reader = (text, report) => {
+  report.warn(
+    `the keys look like Redis databases, and each became one key: to import what is in one, use jq '."0"' FILE | concord import -`,
+  );
+  return readMembers(text, report);
 };
 
 async function matchRows(

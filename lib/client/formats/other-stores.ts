@@ -40,7 +40,7 @@ const ETCD_METADATA = ["header", "count", "more"];
 
 export const ETCD_V2 =
   "the file is a listing of etcd's v2 API, which cannot be imported; convert it with: " +
-  `jq -c '.. | objects | select(has("value")) | {key, value}' FILE | concord import -`;
+  `jq -c '.. | objects | select(has("value")) | {key, value, ttl: (.ttl // -1)}' FILE | concord import -`;
 
 export function isEtcdV2({ members }: JsonShape): boolean {
   return hasString(members, "action") && members.get("node")?.startsWith("{") === true && hasOnly(members, ["action", "node", "prevNode"]);

@@ -227,6 +227,13 @@ test("a listing of etcd's v2 API is refused by its name, unless it is meant as a
   t.is((await read(file, { format: "object" })).lines.length, 2);
 });
 
+test("an object of Redis databases is read as keys with a warning", async (t) => {
+  const warningsOf = async (file: string, options = {}) => [...(await read(file, options)).warnings].join();
+  for (const file of ['{"0":{"k":"v"}}', '{"db0":{"a":1},"db15":{}}']) t.regex(await warningsOf(file), /look like Redis databases.*jq/);
+  for (const file of ['{"0":"zero"}', '{"0":{},"name":{}}', '{"16":{}}']) t.is(await warningsOf(file), "", file);
+  t.is(await warningsOf('{"0":{"k":"v"}}', { format: "object" }), "");
+});
+
 test("YAML is refused by its name", async (t) => {
   const message = /^the file is YAML.*yq -o=json/;
   for (const file of ["# settings\napp:\n  port: 80\n", "---\nport: 80\n", "- key: a\n  value: 1\n"])
