@@ -116,15 +116,17 @@ export const KEY_COMMANDS: readonly Command[] = [
   {
     name: "MEMORY",
     usage: "USAGE key [SAMPLES count]",
-    count: [2, 4],
+    count: [1, 4],
     effect: "read",
     keys: [2, 2, 1],
     about: "Returns the size of a key and its value in bytes; for a collection an estimate",
     run({ values }, [what, key, ...options]) {
-      if (optionName(what) !== "USAGE" || (options.length > 0 && (optionName(options[0]) !== "SAMPLES" || options.length !== 2)))
-        throw syntaxError("MEMORY takes USAGE key [SAMPLES count]");
-      const current = values.get(key!);
-      return current === undefined ? null : key!.length + sizeOf(current);
+      const [word, advice] = [optionName(what), "MEMORY takes USAGE key [SAMPLES count]"];
+      if (word !== "USAGE") throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': ${advice}`);
+      if (key === undefined) throw new CommandError(`ERR wrong number of arguments for 'memory|usage' command: ${advice}`);
+      if (options.length > 0 && (optionName(options[0]) !== "SAMPLES" || options.length !== 2)) throw syntaxError(advice);
+      const current = values.get(key);
+      return current === undefined ? null : key.length + sizeOf(current);
     },
   },
   {

@@ -6,6 +6,11 @@
 import type { Log } from "../../core/ports.ts";
 import { CommandError, type Reply } from "./reply.ts";
 
+/** Redis's commands and subcommands that a node does not know. Other unknown names are mistakes, which Redis refuses too. */
+const LACKED =
+  "LCS|HGETEX|HGETDEL|B?G?SAVE|LASTSAVE|BGREWRITEAOF|MODULE|REPLICAOF|SLAVEOF|FREQ|IDLETIME|UNBLOCK|(?:UN)?PAUSE|TRACKINGINFO|GETREDIR|" +
+  "NO-EVICT|NO-TOUCH|STATS|MALLOC-STATS|PURGE|DOCTOR|GRAPH";
+
 /** Each limit's name in the metrics, its errors, and the advice. The first match counts. */
 const LIMITS: readonly (readonly [limit: string, errors: RegExp, advice: string])[] = [
   [
@@ -52,7 +57,7 @@ const LIMITS: readonly (readonly [limit: string, errors: RegExp, advice: string]
   ],
   [
     "unsupported",
-    /(?<!SENTINEL \w+) is not supported: |CONFIG SET takes|unknown (?:sub)?command '(?:LCS|HGETEX|HGETDEL|B?G?SAVE|LASTSAVE|FREQ|IDLETIME|UNBLOCK|PAUSE)'/,
+    new RegExp(String.raw`(?<!SENTINEL \w+) is not supported: |CONFIG SET takes|in RESP2 only|unknown (?:sub)?command '(?:${LACKED})'`),
     "Concord lacks this command or setting. Turn off the feature that sends it",
   ],
 ];
@@ -95,9 +100,17 @@ export class Refusals {
     const refusals = this.byLimit[LIMITS.findIndex(([, errors]) => errors.test(text))];
     if (refusals === undefined) return;
     refusals.count++;
-    refusals.last = { command: /^\w{1,40}$/.test(command) ? command : "a command", atMs: this.#nowMs() };
+    refusals.last = { command: /^\w{1,40}$/.test(command) ? wholeName(command, text) : "a command", atMs: this.#nowMs() };
     if (performance.now() - this.#loggedMs < LOG_EVERY_MS) return;
     this.#loggedMs = performance.now();
     this.#log?.write("warn", `refused ${refusals.last.command}, which Redis would accept: ${refusals.advice}`);
   }
+}
+
+/** Adds the part of the command that was refused. The error repeats only words that Redis knows, and never a key or a value. */
+function wholeName(command: string, error: string): string {
+  if (error.includes("in RESP2 only")) return `${command} with redis.setresp(3)`;
+  const [, named, unknown] =
+    new RegExp(`^ERR (?:${command} ([A-Z]+) (?:is not supported|takes)|unknown subcommand '(${LACKED})')`).exec(error) ?? [];
+  return [command, named ?? unknown].filter(Boolean).join(" ");
 }

@@ -130,6 +130,22 @@ test("each refusal that Redis would not give is counted once, by its limit", asy
   );
 });
 
+test("doctor names the part of a command that a node lacks", async (t) => {
+  const node = await startTestNode(t, {});
+  const send = await connectLines(t, node.port);
+  for (const [line, name] of [
+    ["CLIENT TRACKING ON", "CLIENT TRACKING"],
+    ["CLIENT NO-EVICT on", "CLIENT NO-EVICT"],
+    ["CONFIG SET maxmemory 5", "CONFIG SET"],
+    ["MODULE LIST", "MODULE"],
+    ["MEMORY STATS", "MEMORY STATS"],
+    ["EVAL redis.setresp(3) 0", "EVAL with redis.setresp(3)"],
+  ] as const) {
+    await send(line);
+    t.like(await findingsAt(node), [{ what: `${node.name} refused ${name}, which Redis would accept` }], line);
+  }
+});
+
 testInModes("doctor names a refused command and its remedy, at the client's node", async (t, node) => {
   const send = await connectLines(t, node.port);
   await repliesTo(send, [..."abcd"].map((name) => `RPUSH ${name}${WHOLE_KEY} 1`).join("; "));
