@@ -88,7 +88,13 @@ const layers = {
     },
   },
   // Runs only in browsers, and uses only the node's HTTP API.
-  web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts", "lib/core/interface/voters.ts", "lib/core/interface/status.ts"] },
+  web: {
+    from: [
+      "lib/client/sdk/json-text.ts",
+      "lib/client/sdk/watch.ts",
+      ...["voters", "status", "problem-codes"].map((name) => `lib/core/interface/${name}.ts`),
+    ],
+  },
   server: {
     from: [
       ...[...PURE, "cluster/maintenance", "cluster/config", "storage", "runtime", "client/sdk", "agree"],

@@ -14,7 +14,7 @@ import { primariesIn, twoPrimaries } from "../../lib/web/run/primary.ts";
 import { certificateClocks } from "../../lib/web/run/time-findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { suggestVoters } from "../../lib/web/run/voters.ts";
-import { nameOf, withComparableHashes, type Cluster, type ClusterNode, type EtcdGroup } from "../../lib/web/status.ts";
+import { causeOf, nameOf, withComparableHashes, type Cluster, type ClusterNode, type EtcdGroup } from "../../lib/web/status.ts";
 import { listed } from "../../lib/web/format.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
 import { CLIENT_FLAGS, readCa, withClient } from "../cli/client.ts";
@@ -136,8 +136,9 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
 }
 
 /** Whether the node runs, although the node at `queried` reports it as down. */
-function isCutOff({ state, why = "", address }: ClusterNode, { isReached }: AccessProbe, queried: string): boolean {
-  const isRefused = /^it belongs to cluster|^it led to this node itself|^it runs without --voters|^it runs version/.test(why);
+function isCutOff(node: ClusterNode, { isReached }: AccessProbe, queried: string): boolean {
+  const { state, address } = node;
+  const isRefused = ["other-cluster", "own-address", "no-voters", "too-old"].includes(causeOf(node) ?? "");
   // From here, another machine's localhost leads to some other node.
   const isElsewhere = isOwnMachine(address) && !isOwnMachine(queried);
   return state === "down" && isReached && !isRefused && !isElsewhere;

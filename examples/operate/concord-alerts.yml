@@ -9,6 +9,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not responding"
           description: "The other nodes keep accepting writes; with voters, while they are a majority. Restart this node; it catches up automatically."
+      # It compares a peer's address with Prometheus's targets, so both must spell a node's host and port alike.
+      - alert: ConcordNetworkSplit
+        expr: >
+          label_replace(concord_peer_up == 0, "target", "$1", "peer", "https?://(.*)")
+          and on (job, target) label_replace(up == 1, "target", "$1", "instance", "(.*)")
+        for: 1m
+        labels: { severity: urgent }
+        annotations:
+          summary: "{{ $labels.instance }} does not reach {{ $labels.peer }}, which runs"
+          description: "Their clients see different data, or get errors. concord doctor says why; check the network and the certificates."
       - alert: ConcordNodeTakesNoWrites
         expr: concord_ready == 0
         for: 2m

@@ -4,6 +4,9 @@
  *
  * Otherwise a node that was down for an hour would serve stale values for the tenth of a second that it needs to catch up. The wait has a
  * limit, because a node must also serve clients when its peers do not respond.
+ *
+ * A load balancer can use other nodes meanwhile, so the node stays unready for longer than clients wait. That happens only once: after a
+ * network split, both sides repair, and both would leave the load balancer.
  */
 import type { Gate } from "../api/http/app.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
@@ -17,13 +20,18 @@ export interface FirstRound extends NodePart {
   check(): void;
 }
 
-/** `othersAreReady` returns false while another part of the node is still starting. */
-export function createFirstRound(
-  replica: Pick<Replica, "membership" | "repairingWith" | "load">,
-  waitMsMax: number,
-  othersAreReady: () => boolean,
-  fetchesOnDemand: () => boolean,
-): FirstRound {
+export interface FirstRoundDeps {
+  readonly replica: Pick<Replica, "membership" | "repairingWith" | "load">;
+  /** How long clients wait at most. */
+  readonly waitMsMax: number;
+  /** How long the node is unready at most. It is always unready while clients wait. */
+  readonly unreadyMsMax: number;
+  /** Returns false while another part of the node is still starting. */
+  readonly othersAreReady: () => boolean;
+  readonly fetchesOnDemand: () => boolean;
+}
+
+export function createFirstRound({ replica, waitMsMax, unreadyMsMax, othersAreReady, fetchesOnDemand }: FirstRoundDeps): FirstRound {
   const gate = createGate();
   const clientGate = createGate();
   const end = (): void => {
@@ -33,9 +41,12 @@ export function createFirstRound(
   };
   const timer = setTimeout(end, waitMsMax);
   const hasMetAll = (): boolean => othersAreReady() && replica.membership.peers().every(({ status }) => status !== "unknown");
-  const isComplete = (): boolean => replica.repairingWith === undefined && replica.load.wantedPulls === 0 && hasMetAll();
+  const unreadyUntilMs = performance.now() + unreadyMsMax;
+  let hasCaughtUp = false;
   const check = (): void => {
-    if (!gate.isOpen && isComplete()) end();
+    if (hasCaughtUp || replica.repairingWith !== undefined || replica.load.wantedPulls > 0) return;
+    if (!gate.isOpen && hasMetAll()) end();
+    hasCaughtUp = gate.isOpen;
   };
   return {
     gate,
@@ -48,7 +59,11 @@ export function createFirstRound(
       check();
       if (!clientGate.isOpen && fetchesOnDemand() && hasMetAll()) clientGate.open();
     },
-    notReady: () => (gate.isOpen ? undefined : "the first round with the peers is not over"),
+    notReady() {
+      if (!gate.isOpen) return "the first round with the peers is not over";
+      check();
+      return hasCaughtUp || performance.now() >= unreadyUntilMs ? undefined : "this node is still catching up with its peers";
+    },
     drain: end,
   };
 }

@@ -1,4 +1,5 @@
 /** The parts of a node's status response that the page uses. See "Status" in examples/manual/monitoring.md. */
+import { attentionCodeOf, downCauseOf, type AttentionCode, type DownCause } from "../core/interface/problem-codes.ts";
 import type { ClockView, PeerFacts } from "../core/interface/status.ts";
 import type { Stranger, VoterStatus } from "../core/interface/voters.ts";
 
@@ -31,6 +32,8 @@ export interface NodeReport {
   readonly uptimeMs: number;
   readonly stopped?: string;
   readonly attention: readonly string[];
+  /** One for each entry of `attention`. Use `attentionIn`, because nodes up to 0.12.0 omit them. */
+  readonly attentionCodes?: readonly AttentionCode[];
   readonly clock?: Omit<ClockView, "peersAheadMs">;
   readonly repairing?: Repairing;
   readonly stalledRepairs?: readonly { readonly peer: string }[];
@@ -186,10 +189,21 @@ export interface ClusterNode extends Partial<PeerFacts> {
 
 export interface Cluster {
   readonly nowMs: number;
+  /** Nodes up to 0.12.0 omit it. */
+  readonly pingEveryMs?: number;
   /** The queried node comes first. */
   readonly nodes: readonly ClusterNode[];
   /** The keys whose concurrent values a client must resolve. */
   readonly conflicts?: number;
+}
+
+/** Undefined unless the node is down for a known reason. */
+export function causeOf({ state, cause, why }: ClusterNode): DownCause | undefined {
+  return state !== "down" || why === undefined ? undefined : (cause ?? downCauseOf(why));
+}
+
+export function attentionIn(status: NodeReport | undefined): { readonly code: AttentionCode; readonly text: string }[] {
+  return (status?.attention ?? []).map((text, at) => ({ code: status!.attentionCodes?.[at] ?? attentionCodeOf(text), text }));
 }
 
 /** During an upgrade, gives a node the hash that an older node shows for the same data. */

@@ -1,13 +1,11 @@
 /** Prometheus evaluates the shipped alerts on what running nodes report, and on the same samples with one of them changed to a fault. */
-import { execFile } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import test from "ava";
 import { Agent, request } from "undici";
 import type { RunningNode } from "../../lib/server/serve.ts";
+import { firingAlerts, RULES, samplesIn, withValue } from "../support/alerts.ts";
 import { startEtcd } from "../support/etcd.ts";
-import { ROOT } from "../support/launch.ts";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { startRing } from "../support/rings.ts";
 import { certificatesFor } from "../support/secrets.ts";
@@ -15,11 +13,10 @@ import { temporaryFolder } from "../support/teardown.ts";
 import { needTool } from "../torture/tools.ts";
 import { readText } from "./test-lesson.ts";
 
-const RULES = "examples/operate/concord-alerts.yml";
-
 /** promtool's clock starts at 0. */
 const FAULTS: Readonly<Record<string, readonly [metric: string, value: number]>> = {
   ConcordNodeDown: ["up", 0],
+  ConcordNetworkSplit: ["concord_peer_up", 0],
   ConcordNodeTakesNoWrites: ["concord_ready", 0],
   ConcordDiskNearlyFull: ["concord_disk_free_bytes", 1e9],
   ConcordPartitionsUnavailable: ["concord_ring_partitions_unavailable", 1],
@@ -41,35 +38,6 @@ const FAULTS: Readonly<Record<string, readonly [metric: string, value: number]>>
   ConcordClockOff: ["concord_clock_offset_seconds", -90],
   ConcordRemovalLags: ["concord_removal_lag_seconds", 7_200],
 };
-
-interface Sample {
-  readonly metric: string;
-  readonly labels: string;
-  readonly value: number;
-}
-
-/** The samples with the labels that Prometheus adds. The rules for a primary expect one cluster in a job. */
-function samplesIn(text: string, instance: string, job: string): Sample[] {
-  return Array.from(`${text}\nup 1`.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm), ([, metric, own, value]) => {
-    const labels = [`job="${job}",instance="${instance}"`, own ?? []].flat().join();
-    return { metric: metric!, labels, value: Number(value) };
-  });
-}
-
-function withValue(samples: readonly Sample[], metric: string, value: number): Sample[] {
-  return samples.map((sample) => (sample.metric === metric ? { ...sample, value } : sample));
-}
-
-/** Holds each sample for longer than any alert waits. */
-function caseOf(name: string, samples: readonly Sample[], firing: readonly string[]) {
-  const expr = 'group by (alertname) (ALERTS{alertstate="firing"})';
-  return {
-    name,
-    interval: "4m",
-    input_series: samples.map(({ metric, labels, value }) => ({ series: `${metric}{${labels}}`, values: `${value.toFixed(3)}+0x20` })),
-    promql_expr_test: [{ expr, eval_time: "70m", exp_samples: firing.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 })) }],
-  };
-}
 
 test("each alert is silent on healthy nodes, and fires alone on its fault", async (t) => {
   needTool("promtool");
@@ -95,19 +63,19 @@ test("each alert is silent on healthy nodes, and fires alone on its fault", asyn
   const three = await startCluster(t, 3, (at) => ({ name: voters[at]!, folder: join(home, voters[at]!), voters }));
   for (const node of three)
     await until("all voters", async () => /_second_copy 1\n[^]*\nconcord_voters_spare 1\n[^]*_pending 0/.test(await scrape(node)), three);
-  const texts = await Promise.all([...nodes, ...three].map(scrape));
+  const all = [...nodes, ...three];
+  const texts = await Promise.all(all.map(scrape));
   t.notRegex(texts[1]!, /^concord_(?:certificate_expiry_timestamp_seconds|disk_free_bytes|primary) /m);
   t.notRegex(texts[2]!, /^concord_agree_(?:quota_bytes|restarts_total) /m, "an external etcd has neither");
 
   // The disk of this machine may really be nearly full.
   const healthy = withValue(
-    texts.flatMap((text, i) => samplesIn(text, `n${i}`, i < nodes.length ? "concord" : "voters")),
+    texts.flatMap((text, i) => samplesIn(text, new URL(all[i]!.address).host, i < nodes.length ? "concord" : "voters")),
     "concord_disk_free_bytes",
     1e10,
   );
   t.deepEqual(Object.keys(FAULTS), readText(RULES).match(/(?<=alert: )\w+/g));
-  const faults = Object.entries(FAULTS).map(([alert, [metric, value]]) => caseOf(alert, withValue(healthy, metric, value), [alert]));
-  const file = join(home, "cases.json");
-  writeFileSync(file, JSON.stringify({ rule_files: [join(ROOT, RULES)], tests: [caseOf("healthy", healthy, []), ...faults] }));
-  t.regex((await promisify(execFile)("promtool", ["test", "rules", file])).stdout, /SUCCESS/);
+  t.deepEqual(await firingAlerts(home, healthy), []);
+  for (const [alert, [metric, value]] of Object.entries(FAULTS))
+    t.deepEqual(await firingAlerts(home, withValue(healthy, metric, value)), [alert]);
 });

@@ -1,4 +1,6 @@
 /** Writes a used store straight into a data folder, which is much quicker than through a node that restarts a thousand times. */
+import { memberOfJson } from "../../lib/core/collections/member-json.ts";
+import { CollectionWriter } from "../../lib/core/collections/writer.ts";
 import { Context } from "../../lib/core/data/context.ts";
 import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
 import { META } from "../../lib/core/data/layout.ts";
@@ -40,6 +42,20 @@ export async function writeStoreWithWriters(folder: string, writers: number): Pr
   const { storage, store } = await open(folder);
   store.put("order", json("1"), Date.now());
   store.joinContext(Context.of(Array.from({ length: writers - 1 }, (_, at) => ({ incarnation: String(at).padStart(8, "0"), counter: 1 }))));
+  await storage.write(store.takeChanges());
+  await storage.close();
+}
+
+/** A store in which each of these writers has incremented the counter `shared`, and added to the set `visitors`. */
+export async function writeSharedKeys(folder: string, writers: number): Promise<void> {
+  const { storage, store } = await open(folder);
+  for (let at = 0; at < writers; at++) {
+    store.rotateIncarnation();
+    store.put("shared", { ...json("0"), increment: 1 }, Date.now());
+    const writer = new CollectionWriter(store, "visitors", Date.now());
+    const after = memberOfJson("set", "", `"visitor ${at}"`);
+    writer.apply("set", { change: { kind: "set", name: after.name }, id: after.id, before: undefined, after }, undefined);
+  }
   await storage.write(store.takeChanges());
   await storage.close();
 }

@@ -18,7 +18,7 @@ import { noteIgnoredParameters, reportIgnored } from "./exchange/ignored.ts";
 import { errorResponse } from "./exchange/response.ts";
 import { UnreadBudget } from "./exchange/unread-budget.ts";
 import { createBodies } from "./exchange/body.ts";
-import { createOperatorRoutes, createPrimaryRoute, type Health, type Maintenance } from "./operator.ts";
+import { createOperatorRoutes, createPrimaryRoute, ifReady, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoutes, type PeerInbox } from "./peer/peer.ts";
 import { createRingPeerRoutes } from "./peer/ring.ts";
@@ -64,6 +64,7 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
   const enter = createEntry(deps);
   const handlerOf = bindRoutes(deps);
   const afterFirstPings: Middleware = (_c, next) => (gate.isOpen ? next() : gate.opened.then(next));
+  const onlyIfReady = ifReady(() => (deps.stopping.aborted ? deps.health.notReady() : deps.health.recentlyNotReady()));
   const nameRun = ring.forwardsKeys ? undefined : withHeader("concord-run", randomBytes(6).toString("hex"));
   const app = createHono();
   app.use(guardBrowsers(browsers));
@@ -73,6 +74,7 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
     access?.authorize(match),
     enter(match),
     parseUrl,
+    match.route?.waits && onlyIfReady,
     match.route?.waits && afterFirstPings,
     match.route?.coversAll && markPartial(deps, match.route),
     match.route?.namesRun && nameRun,

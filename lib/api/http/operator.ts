@@ -1,13 +1,15 @@
 /** Routes for operators and monitoring: health checks, metrics, status, and maintenance of the data. */
 import type { Kv } from "../../core/interface/kv.ts";
 import type { NamedNode } from "../../core/interface/primary.ts";
-import { namedHandlers, type Handler, type HttpContext } from "./exchange/context.ts";
+import { namedHandlers, type Handler, type HttpContext, type Middleware } from "./exchange/context.ts";
 import { HttpError, RETRY } from "../../net/http/errors.ts";
 import { errorResponse, json, respond, respondWithStream } from "./exchange/response.ts";
 
 export interface Health {
   /** The reason why the node is not ready, or undefined if it is. */
   notReady(): string | undefined;
+  /** The same, but cheap enough for each request, and up to a tenth of a second old. */
+  recentlyNotReady(): string | undefined;
   /** A warning for the operator about a node that is ready. */
   attention(): string | undefined;
   /** All metrics, in the Prometheus text format. */
@@ -102,6 +104,18 @@ export function createOperatorRoutes(
       return json(c, result, "underWay" in result ? 202 : 200);
     },
   });
+}
+
+/**
+ * For nginx, which has no health checks: with the header `Concord-If-Ready`, a node that is not ready does nothing. It sends 429 for no
+ * other reason, so the proxy may take even a write to the next node.
+ */
+export function ifReady(whyNotReady: () => string | undefined): Middleware {
+  return (c, next) => {
+    const why = c.env.incoming.headers["concord-if-ready"] === undefined ? undefined : whyNotReady();
+    if (why === undefined) return next();
+    return Promise.resolve(errorResponse(c, new HttpError(429, `not ready: ${why}`, { kind: "unavailable", headers: RETRY })));
+  };
 }
 
 export function notReady(c: HttpContext, reason: string): Response {

@@ -4,15 +4,18 @@ import type { FetchApp } from "../../net/listener/app.ts";
 import { HttpError, RETRY } from "../../net/http/errors.ts";
 import { WAITING_MAX } from "../../net/http/limits.ts";
 import { errorResponse } from "./exchange/response.ts";
-import { alive, notReady } from "./operator.ts";
+import { alive, ifReady, notReady } from "./operator.ts";
+
+const OPENING = "the data is being opened";
 
 export function createStartupApp(ready: Promise<FetchApp>): FetchApp {
   let waiting = 0;
   return createHono()
     .get("/livez", alive)
-    .get("/readyz", (c) => notReady(c, "the data is being opened"))
+    .get("/readyz", (c) => notReady(c, OPENING))
+    .use(ifReady(() => OPENING))
     .all("*", async (c) => {
-      if (++waiting > WAITING_MAX) return errorResponse(c, new HttpError(503, "the data is being opened; try again", { headers: RETRY }));
+      if (++waiting > WAITING_MAX) return errorResponse(c, new HttpError(503, `${OPENING}; try again`, { headers: RETRY }));
       return (await ready).fetch(c.req.raw, c.env);
     });
 }

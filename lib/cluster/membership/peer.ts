@@ -69,6 +69,8 @@ export class Peer {
   differed = 0;
   /** The monotonic time at which the summaries last matched. */
   agreedMs: number | undefined;
+  /** When the copies last differed only by writes in flight. Under load, their summaries never match. */
+  keptUpMs = -Infinity;
   /** The monotonic time of the first comparison. */
   comparedMs: number | undefined;
   /** The outstanding ping. */
@@ -121,11 +123,11 @@ export class Peer {
     return this.#roundTrips > 0 && this.#shortestMs > (this.#roundTrips <= 2 ? FIRST_NEAR_MS_MAX : NEAR_MS_MAX);
   }
 
-  /** How long the peer has been out of sync: 0 while in sync, undefined before the first comparison. */
+  /** How long the peer has differed by more than writes in flight: 0 while in sync, undefined before the first comparison. */
   lagMs(monotonicMs: number): number | undefined {
     if (this.isInSync) return 0;
     const sinceMs = this.agreedMs ?? this.comparedMs;
-    return sinceMs === undefined ? undefined : Math.max(0, Math.round(monotonicMs - sinceMs));
+    return sinceMs === undefined ? undefined : Math.max(0, Math.round(monotonicMs - Math.max(sinceMs, this.keptUpMs)));
   }
 
   /** Records what its pong says about it. */

@@ -147,6 +147,11 @@ export class Pusher {
     return this.#streams.get(peer)?.confirmedSince(undefined) ?? -1;
   }
 
+  /** Whether a change that was made from `sinceMs` on will not reach the peer by a push. */
+  hasLost(peer: string, sinceMs: number): boolean {
+    return this.#streams.get(peer)?.confirmedSince(sinceMs) === -1;
+  }
+
   /** The position up to which the changes have been sent to the peer. */
   sentTo(peer: string): number {
     return this.#streams.get(peer)?.sent ?? -1;

@@ -56,9 +56,14 @@ export class Postponement {
   }
 
   explains(peer: string, now: Now): boolean {
+    const isVerified = now.monotonicMs - (this.#verifiedMs.get(peer) ?? -Infinity) < POSTPONED_MS_MAX;
+    return this.#isSlow(peer, now) || (isVerified && this.isInFlight(peer, now));
+  }
+
+  /** Whether writes flow, and the contexts show that none of the peer's was lost. */
+  isInFlight(peer: string, now: Now): boolean {
     const { context } = this.#store;
-    if (this.#isSlow(peer, now)) return true;
-    if (!this.#isBusy(now) || now.monotonicMs - (this.#verifiedMs.get(peer) ?? -Infinity) >= POSTPONED_MS_MAX) return false;
+    if (!this.#isBusy(now)) return false;
     const seen = this.#seen.get(peer);
     if (seen === undefined) return context.exceptionCount === 0 && this.#areAllUp();
     // A ping and a pong may follow each other closely.
@@ -79,7 +84,9 @@ export class Postponement {
   /** Call this after `explains` has judged the same ping. */
   onPing(peer: string, context: Context | undefined, { monotonicMs }: Now): void {
     const earlier = this.#seen.get(peer);
-    if (earlier !== undefined && !this.#store.context.covers(earlier.context)) return;
+    // A deposed primary discards writes that it has shown. Those never arrive.
+    const wasDiscarded = this.#store.history !== undefined && earlier !== undefined && context?.covers(earlier.context) === false;
+    if (earlier !== undefined && !wasDiscarded && !this.#store.context.covers(earlier.context)) return;
     if (context === undefined) this.#seen.delete(peer);
     else this.#seen.set(peer, { context, atMs: monotonicMs });
   }

@@ -75,6 +75,7 @@ export class Copy {
   readonly #sketchBuilder: SketchBuilder;
   readonly #sweeper: Sweeper;
   readonly #horizons: Horizons;
+  readonly #pingEveryMs: number;
   readonly #proof: RemovalProof;
   readonly #ownDots: OwnDotsCheck;
   readonly #repairs: RepairMessages;
@@ -91,6 +92,7 @@ export class Copy {
     this.#instance = self.instance;
     this.#membership = membership;
     this.#time = time;
+    this.#pingEveryMs = options.pingEveryMs;
     store.removals.limit(options);
     store.peersReadTokenHashes = () => membership.peers().every(({ readsTokenHashes }) => readsTokenHashes);
     this.sketches = new Sketches(store);
@@ -193,6 +195,13 @@ export class Copy {
     if (isEqual) this.postponement.onVerified(member.address, now);
     if (isEqual) this.#horizons.onEqual(member);
     this.postponement.onPing(member.address, seen, now);
+  }
+
+  /** Whether the peer's copy differs only by writes in flight. What it has missed long ago, only the peer itself can tell. */
+  keepsUp(peer: string, now: Now): boolean {
+    // With one history, only the primary is repaired from, so the other pairs of busy nodes never verify their digests.
+    const isExplained = this.store.history === undefined ? this.postponement.explains(peer, now) : this.postponement.isInFlight(peer, now);
+    return isExplained && !this.pusher.hasLost(peer, now.monotonicMs - this.#pingEveryMs);
   }
 
   /** A repair would overtake the push, and send its entries a second time. */

@@ -188,6 +188,7 @@ export class FullCopy implements Placement {
 
   /** A peer that was down probably lacks more than this node, so the jitter gives it time to start its repair first. */
   onDiffers(member: Peer, summary: Summary, isFirst: boolean, now: Now): void {
+    if (!isFirst && this.copy.keepsUp(member.address, now)) member.keptUpMs = now.monotonicMs;
     if (!isFirst && this.copy.postponement.explains(member.address, now)) return;
     this.copy.puller.schedule(member.address, isFirst && !member.wasMet, now, summary);
   }

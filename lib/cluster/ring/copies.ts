@@ -74,6 +74,8 @@ export class RingCopy extends Copy {
   isSourceComplete = false;
   /** When each peer's copy was first seen to differ. */
   readonly differsSinceMs = new Map<string, number>();
+  /** When each peer's copy was last equal, or differed only by writes in flight. */
+  readonly keptUpMs = new Map<string, number>();
 
   constructor(partition: Partition, store: Store, deps: CopyDeps, now: Now) {
     super(store, new PartitionPeers(), deps, now);

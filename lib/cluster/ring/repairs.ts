@@ -67,12 +67,15 @@ export class Repairs {
     const { address } = member;
     const { monotonicMs } = now;
     let differs = false;
+    member.keptUpMs = monotonicMs;
     for (const copy of this.#sharedWith(peer)) {
       const theirs = peer.copies[copy.partition]!;
       const sinceMs = copy.differsSinceMs.get(address) ?? monotonicMs;
       copy.differsSinceMs.delete(address);
       const isEqual = theirs.tag === copy.fingerprint;
       copy.onCompared(member, isEqual, now);
+      if (isEqual || (!isFirst && copy.keepsUp(address, now))) copy.keptUpMs.set(address, monotonicMs);
+      member.keptUpMs = Math.min(member.keptUpMs, copy.keptUpMs.get(address) ?? -Infinity);
       if (isEqual) copy.puller.onEqual(address);
       else {
         differs = true;

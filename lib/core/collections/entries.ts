@@ -14,7 +14,7 @@ import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.
 import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, ZERO } from "../policy/decimal.ts";
 import { CONTENT_TYPE_PREFIX } from "../policy/names.ts";
 import { increment, show, stored } from "../policy/policy.ts";
-import { asRounded, COUNTER_TYPE, plainNumberIn, textOf, type Stored } from "../policy/stored.ts";
+import { asRounded, COUNTER_TYPE, plainNumberIn, textOf, type Stored, sharesOf } from "../policy/stored.ts";
 import { bufferOf, type Step } from "./changes.ts";
 import { decodeGroupMember, encodeGroupMember, joinStates, kindOf, scoreOf, type GroupState } from "./groups/members.ts";
 import { isHashed } from "./ids.ts";
@@ -111,6 +111,11 @@ export function contentAfter(type: CollectionType, step: Step, held: Siblings, d
 
 export function holdsCounter(siblings: Siblings): boolean {
   return siblings.some((sibling) => unwrap(sibling).contentType === COUNTER_TYPE);
+}
+
+/** The writers of the counter in a key's own entry or in a member's; 0 if it holds none. */
+export function counterWritersIn(siblings: Siblings): number {
+  return Math.max(0, ...siblings.map((sibling) => sharesOf(unwrap(sibling))));
 }
 
 function memberContent(type: CollectionType, { value, score, json }: Held): Stored {

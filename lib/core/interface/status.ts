@@ -1,4 +1,5 @@
 /** The types of a node's status: which peers are up, how far the clocks differ, and the results of comparisons and scrubs. */
+import type { DownCause } from "./problem-codes.ts";
 
 /** One peer, as this node sees it. */
 export interface MemberView {
@@ -31,6 +32,8 @@ export interface PeerFacts {
   readonly sinceMs: number;
   /** Why it is down. */
   readonly why?: string;
+  /** The code of `why`. */
+  readonly cause?: DownCause;
   readonly isFull?: true;
   /** How far its machine's clock is ahead of this node's cluster time, if it is clearly off. */
   readonly clockAheadMs?: number;
@@ -169,7 +172,11 @@ export interface BackupsView {
   readonly running: boolean;
   /** The last backup made by this process. Earlier backups are in the folder. */
   readonly last?: { readonly file: string; readonly bytes: number; readonly atMs: number; readonly tookMs: number };
-  /** Set if that backup lacks keys that the disk had lost. No older backup is deleted then. */
+  /** When the newest backup in the folder began. It may be from an earlier process. */
+  readonly newestMs?: number;
+  /** The files that a wrong clock has dated in the future. They count for nothing, and are never deleted. */
+  readonly future?: readonly string[];
+  /** Set if the last backup lacks keys that the disk had lost. No older backup is deleted then. */
   readonly lostKeys?: number;
   /** Set while a backup is due and cannot begin. */
   readonly waiting?: { readonly forMs: number; readonly why: string };

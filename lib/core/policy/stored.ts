@@ -235,6 +235,11 @@ function counterOf(siblings: Siblings): Counter | undefined {
   return joinCounters((counters as Counter[]).map((counter, i) => (isHidden(siblings[i]!) ? { ...counter, base: undefined } : counter)));
 }
 
+/** The number of writers that have a share in a counter; 0 for any other value. */
+export function sharesOf(sibling: Sibling): number {
+  return sibling.contentType === COUNTER_TYPE ? (parseCounter(sibling.value)?.shares.length ?? 0) : 0;
+}
+
 function readCounter(sibling: Sibling): Counter | undefined {
   if (sibling.contentType === COUNTER_TYPE) return parseCounter(sibling.value);
   const number = plainNumberIn(sibling);

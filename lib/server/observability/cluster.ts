@@ -5,6 +5,8 @@
  * time is described from this node's member list.
  */
 import { ConcordError } from "../../core/errors.ts";
+import type { NodeStatus } from "../../core/interface/kv.ts";
+import type { MemberView } from "../../core/interface/status.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import type { HttpTransport } from "../../net/transport/http.ts";
@@ -16,6 +18,7 @@ export interface ClusterDeps {
   readonly address: string;
   readonly replica: Replica;
   readonly clock: Clock;
+  readonly pingEveryMs: number;
   readonly links: Pick<HttpLinks, "request" | "sideOf">;
   readonly factsOf: FactsOf;
   /** This node's own GET /status. */
@@ -34,7 +37,7 @@ const STATES: Readonly<Record<Peer["status"], string>> = { alive: "up", suspect:
 
 /** Concurrent callers share the same requests to the peers. */
 export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Promise<object> {
-  const { name, address, replica, clock, links, status, deadlineMs = DEADLINE_MS } = deps;
+  const { name, address, replica, clock, links, status, pingEveryMs, deadlineMs = DEADLINE_MS } = deps;
   const inFlight = new Map<string, Promise<StatusResult>>();
 
   const statusOf = (member: Peer, withHistory: boolean): Promise<StatusResult> => {
@@ -66,7 +69,9 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
       const state = STATES[member.status];
       const polls = links.sideOf(member.address) === "peer" || (!member.isUp && member.isSpoke);
       const isSpoke = polls && !member.listed && replica.members.hasRelays;
-      const lagMs = member.lagMs(now.monotonicMs);
+      const ownLagMs = member.lagMs(now.monotonicMs);
+      // Under load, only the node that lacks old writes knows it. To the others, all that it has written has arrived.
+      const lagMs = ownLagMs && Math.max(ownLagMs, lagReportedIn(results[at]!, name));
       return {
         name: member.name,
         address: peer,
@@ -81,8 +86,19 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
     const remote = replica.members.relays.remote.map(({ id: _id, hasJoined: _hasJoined, ...member }) => {
       return { ...member, state: member.via === undefined ? "down" : "up", isSpoke: true, isRemote: true };
     });
-    return { nowMs: Math.round(now.wallMs), nodes: [here, ...others, ...remote], ...(conflicts !== undefined && { conflicts }) };
+    return {
+      nowMs: Math.round(now.wallMs),
+      pingEveryMs,
+      nodes: [here, ...others, ...remote],
+      ...(conflicts !== undefined && { conflicts }),
+    };
   };
+}
+
+/** The lag that a peer reports for the node with this name. */
+function lagReportedIn(result: StatusResult, name: string): number {
+  const { peers } = "status" in result ? (result.status as Partial<NodeStatus>) : {};
+  return Number(Array.isArray(peers) && peers.find((peer: MemberView | null) => peer?.name === name)?.lagMs) || 0;
 }
 
 const NO_STATUS = "its response is not a status";

@@ -199,9 +199,10 @@ function peerMetrics({ node, clock }: MetricsDeps): Family[] {
         })),
     },
     perPeer("concord_peer_up", "1 if the peer is up, otherwise 0.", ({ isUp }) => (isUp ? 1 : 0)),
-    perPeer("concord_peer_lag_seconds", "Time since the peer was last in sync with this node; 0 while in sync.", (member) =>
-      member.isInSync ? 0 : Math.max(0, clock.now().monotonicMs - (member.agreedMs ?? startedMs)) / 1000,
-    ),
+    perPeer("concord_peer_lag_seconds", "Time since the peer's data last matched this node's, apart from writes in flight.", (member) => {
+      const { monotonicMs } = clock.now();
+      return (member.lagMs(monotonicMs) ?? monotonicMs - startedMs) / 1000;
+    }),
     {
       kind: "gauge",
       name: "concord_clock_offset_seconds",

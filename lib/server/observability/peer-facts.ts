@@ -1,5 +1,6 @@
 /** What this node knows about a peer without asking for its status. For a spoke, which it cannot ask, that is all that operators see. */
 import type { Peer, Replica } from "../../cluster/replica/replica.ts";
+import { downCauseOf } from "../../core/interface/problem-codes.ts";
 import type { PeerFacts } from "../../core/interface/status.ts";
 import type { Refusal } from "./denials.ts";
 
@@ -25,7 +26,7 @@ export function createPeerFacts({ members, time }: Replica, refusalOf: (id: stri
     const why = refusal !== undefined && refusal.atMs > lastSeenMs ? `it calls, but is refused: ${refusal.problem}` : whyDown;
     // The last contact outlasts a restart of this node.
     const contactMs = isSpoke ? members.contacts.holders.find((holder) => holder.id === id)?.contactMs : undefined;
-    return { sinceMs: Math.round(Math.min(sinceMs, contactMs ?? Infinity)), ...(why !== undefined && { why }) };
+    return { sinceMs: Math.round(Math.min(sinceMs, contactMs ?? Infinity)), ...(why !== undefined && { why, cause: downCauseOf(why) }) };
   };
   return (member) => (member.isUp ? factsIfUp(member) : factsIfDown(member));
 }

@@ -1,5 +1,6 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
-import { nameOf, type Cluster, type ClusterNode, type NodeReport, type SlotsReport } from "../status.ts";
+import type { DownCause } from "../../core/interface/problem-codes.ts";
+import { attentionIn, causeOf, nameOf, type Cluster, type ClusterNode, type NodeReport, type SlotsReport } from "../status.ts";
 import { clockTime, count, duration, listed, plural, sentence, size, keyText } from "../format.ts";
 import type { Finding } from "./finding.ts";
 import { layoutFindings } from "./layout-findings.ts";
@@ -17,14 +18,10 @@ const DAY_MS = 86_400_000;
 export function findingsIn(cluster: Cluster): Finding[] {
   const lost = behindLostHub(cluster);
   const ofNodes = cluster.nodes.flatMap((node) => (lost.includes(node) ? [] : nodeFindings(node, cluster)));
-  // Every node reports a missing etcd member in the same words.
-  const isRepeat = ({ text }: Finding, at: number) =>
-    text.startsWith("The etcd group") && ofNodes.findIndex((one) => one.text === text) < at;
-  const distinct = ofNodes.filter((finding, at) => !isRepeat(finding, at));
   const findings = [
     ...twoPrimaries(primariesIn(cluster).map(nameOf)),
     ...sharedNames(cluster),
-    ...distinct,
+    ...ofNodes,
     ...lostHubFindings(lost),
     ...primaryFindings(cluster),
     ...groupFindings(cluster),
@@ -57,15 +54,15 @@ function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
   const name = nameOf(node);
   const { state, sinceMs = nowMs, why, status } = node;
   if (node.isCutOff === true) return [];
-  if (state === "down" && why?.startsWith("it belongs to cluster") === true) {
-    const text = `${sentence(why)} If they should be one cluster, restart the nodes of both with the same --cluster=NAME.`;
+  if (causeOf(node) === "other-cluster") {
+    const text = `${sentence(why!)} If they should be one cluster, restart the nodes of both with the same --cluster=NAME.`;
     return [{ what: `Another cluster answers at ${node.address}`, isBad: true, text }];
   }
-  if (state === "down" && why === "it led to this node itself")
+  if (causeOf(node) === "own-address")
     return [{ what: `${node.address} leads to the node that joins through it`, isBad: true, text: "Name another member in --join." }];
   if (state === "down" && node.isSpoke === true) return [absenceOf(node, nowMs)];
   if (state === "down") {
-    const cause = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(why)}`;
+    const cause = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(causeOf(node))}`;
     if (mayBeCutOff(cluster)) {
       const what = `${name} has been unreachable from ${nameOf(nodes[0]!)} since ${clockTime(sinceMs, nowMs)}`;
       return [{ what, isBad: true, text: `${cause}It may still serve on the other side of a network split.` }];
@@ -77,7 +74,7 @@ function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
     return [{ what: `${name} has not responded yet`, isBad: false, text: "Check that it is running and that its address is correct." }];
   if (node.isSpoke === true) return siteFindings(name, node);
   if (status === undefined) return [{ what: `${name} did not report its status`, isBad: false, text: sentence(why ?? "no response") }];
-  const findings: Finding[] = status.attention.map((text) => ({ what: `${name} needs a decision`, isBad: true, text: sentence(text) }));
+  const findings = attentionFindings(node, nodes);
   if (status.stopped !== undefined)
     findings.unshift({ what: `${name} is not accepting writes`, isBad: true, text: sentence(status.stopped) });
   findings.push(...slotFindings(name, status));
@@ -85,10 +82,18 @@ function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
   return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...limits];
 }
 
+/** Every node reports a missing etcd member, so only the first one is shown. */
+function attentionFindings(node: ClusterNode, nodes: readonly ClusterNode[]): Finding[] {
+  const earlier = nodes.slice(0, nodes.indexOf(node)).flatMap(({ status }) => status?.attention ?? []);
+  return attentionIn(node.status)
+    .filter(({ code, text }) => code !== "etcd-group" || !earlier.includes(text))
+    .map(({ text }) => ({ what: `${nameOf(node)} needs a decision`, isBad: true, text: sentence(text) }));
+}
+
 /** A refused connection means that the machine is reachable, so the network is not the cause. A missing flag names its own remedy. */
-function remedyFor(why: string | undefined): string {
-  if (why?.includes("--voters") === true) return "";
-  return why === "connection refused" ? "Start it again. " : "Check that it is running and reachable. ";
+function remedyFor(cause: DownCause | undefined): string {
+  if (cause === "no-voters") return "";
+  return cause === "connection-refused" ? "Start it again. " : "Check that it is running and reachable. ";
 }
 
 function slotFindings(name: string, status: NodeReport): Finding[] {
@@ -146,8 +151,9 @@ function limitFindings(name: string, { history }: NodeReport, nowMs: number): Fi
   }));
 }
 
-function differences({ nodes }: Cluster): Finding[] {
-  const { odd, forMs } = findOutliers(nodes);
+function differences(cluster: Cluster): Finding[] {
+  const { nodes } = cluster;
+  const { odd, forMs } = findOutliers(cluster);
   return odd.map((node): Finding => {
     // The queried node runs the comparison, and cannot compare with itself. If it is the outlier, use any peer that is up.
     const peer = node.asked === true ? nodes.find((other) => other.asked !== true && isUp(other))! : node;
@@ -166,10 +172,10 @@ function progressOf({ status, address, isFull, refusedBytes }: ClusterNode, node
     const left = leftMs === undefined ? "" : `, about ${duration(Math.max(leftMs, 1_000))} left`;
     return `A repair is running: ${count(entriesIn)}${of} entries received, ${size(bytesIn)}${left}.`;
   }
-  if (nodes.some((node) => node.status?.attention.some((text) => text.includes("too large to merge"))))
+  if (nodes.some((node) => attentionIn(node.status).some(({ code }) => code === "oversized-key")))
     return "No repair will complete until the key whose values are too large is overwritten.";
   if (status?.stalledRepairs !== undefined) return "Its repairs are stalled. See the node's log for the reason.";
-  if (status?.attention.some((text) => text.startsWith("This node exchanges no data")) === true)
+  if (attentionIn(status).some(({ code }) => code === "no-exchange"))
     return "It exchanges no data with some nodes, so no repair will help.";
   return "The next pings will start a repair.";
 }

@@ -1,7 +1,7 @@
 /** The problems that a node sees in a peer without that peer's status, as a hub does in its spokes. */
 import type { PeerFacts } from "../../core/interface/status.ts";
 import { clockTime, listed, sentence, size } from "../format.ts";
-import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
+import { causeOf, nameOf, type Cluster, type ClusterNode } from "../status.ts";
 import type { Finding } from "./finding.ts";
 
 export function siteFindings(name: string, { isFull, refusedBytes }: Partial<PeerFacts>): Finding[] {
@@ -23,12 +23,8 @@ export function siteFindings(name: string, { isFull, refusedBytes }: Partial<Pee
 export function absenceOf(spoke: ClusterNode, nowMs: number): Finding {
   const { sinceMs = nowMs, why = "" } = spoke;
   const advice = "Its link or its machine is down. If it runs, it works alone and will catch up automatically.";
-  const text = isRefused(why) ? sentence(why) : advice;
+  const text = causeOf(spoke) === "call-refused" ? sentence(why) : advice;
   return { what: `${nameOf(spoke)} was last in contact at ${clockTime(sinceMs, nowMs)}`, isBad: true, text };
-}
-
-export function isRefused(why: string): boolean {
-  return why.startsWith("it calls, but is refused");
 }
 
 /** The members that a spoke reaches only through a hub, while no hub is up. */

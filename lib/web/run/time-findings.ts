@@ -1,6 +1,6 @@
 /** The problems of the cluster time and the clocks. No node knows which clock is right, so these only say how they differ. */
 import { duration, listed } from "../format.ts";
-import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
+import { causeOf, nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
 import type { Finding } from "./finding.ts";
 import { isUp } from "./verdict.ts";
 
@@ -56,9 +56,7 @@ export function clockFindings(name: string, aheadMs = 0): Finding[] {
 
 /** Certificates are checked by the system clock. `nowMs`: that of the operator's machine, which has accepted the queried node's. */
 export function certificateClocks({ nodes }: Cluster, nowMs: number): Finding[] {
-  const refused = nodes.filter(
-    ({ state, why = "" }) => state === "down" && /CERT_HAS_EXPIRED|CERT_NOT_YET|has expired|not valid yet/.test(why),
-  );
+  const refused = nodes.filter((node) => causeOf(node) === "certificate-dates");
   const clockOf = ({ status, why = "" }: ClusterNode): number =>
     status?.clock === undefined
       ? Date.parse(/^it answered 403.* shows (\S+)/.exec(why)?.[1] ?? "")

@@ -1,18 +1,18 @@
 /** Summarises the cluster's health in a sentence or two: which nodes are up, and whether they are in sync. */
-import { nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../status.ts";
+import { causeOf, nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../status.ts";
 import { duration, listed } from "../format.ts";
 import { primariesIn, primaryReportOf, primarySummary } from "./primary.ts";
 import { votersInEffect, votersSummary } from "./voters.ts";
 
-/** Under write load, nodes differ briefly all the time. Only a longer lag counts as out of sync. */
-const DIFFERS_MS = 3_000;
+/** Under write load, nodes differ briefly all the time, and compare only at each ping. Only a longer lag counts as out of sync. */
+const DIFFERS = { pings: 3, msMin: 3_000 };
 
 const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven", "twelve"];
 
 export function verdictOf(cluster: Cluster): string {
   return [
     describeAvailability(cluster),
-    mayBeCutOff(cluster) ? "" : describeSync(cluster.nodes),
+    mayBeCutOff(cluster) ? "" : describeSync(cluster),
     describePrimary(cluster),
     describeOutage(cluster.nodes),
   ]
@@ -65,7 +65,7 @@ export function mayBeCutOff({ nodes }: Cluster): boolean {
   // Spokes that have stopped calling say nothing about their hub's network.
   const down = nodes.filter(({ state, isSpoke, isRemote }) => state === "down" && (isSpoke !== true || isRemote === true));
   if (nodes.some(isSilent) && (votersInEffect(nodes[0]!.status?.primary)?.spare ?? 0) < 0) return true;
-  return 2 * down.length >= nodes.length && down.some(({ why }) => why !== undefined && !/^(?:connection refused|it )/.test(why));
+  return 2 * down.length >= nodes.length && down.some((node) => ["unreachable", "certificate-dates"].includes(causeOf(node) ?? ""));
 }
 
 /** The pings take longer than the voters to give up on a node. */
@@ -92,11 +92,12 @@ function describeAvailability(cluster: Cluster): string {
   return `${away}. ${up.length === 1 ? `Only ${nameOf(up[0]!)} is` : `The other ${inWords(up.length)} are`} up.`;
 }
 
-function describeSync(nodes: readonly ClusterNode[]): string {
+function describeSync(cluster: Cluster): string {
+  const { nodes } = cluster;
   // The queried node compares its data only with its own peers.
   const up = nodes.filter((node) => isUp(node) && node.via === undefined);
   if (up.length < 2) return "";
-  const { odd, forMs } = findOutliers(nodes);
+  const { odd, forMs } = findOutliers(cluster);
   if (odd.length === 0 && nodes.some(({ via }) => via !== undefined)) return `${listed(up.map(nameOf))} hold the same data.`;
   if (odd.length === 0 && up[0]!.status?.partitions !== undefined) return "The copies of each partition hold the same data.";
   if (odd.length === 0) return up.length === 2 ? "Both hold the same data." : "They hold the same data.";
@@ -110,9 +111,9 @@ function describeSync(nodes: readonly ClusterNode[]): string {
  * Finds the nodes that differ from the majority. Lag is measured against the queried node, so if all the others differ from it but agree
  * with each other, the queried node is the outlier.
  */
-export function findOutliers(nodes: readonly ClusterNode[]): { readonly odd: readonly ClusterNode[]; readonly forMs: number } {
+export function findOutliers({ nodes, pingEveryMs = 0 }: Cluster): { readonly odd: readonly ClusterNode[]; readonly forMs: number } {
   const [queried, ...others] = nodes.filter(isUp);
-  const differing = others.filter(({ lagMs = 0 }) => lagMs >= DIFFERS_MS);
+  const differing = others.filter(({ lagMs = 0 }) => lagMs >= Math.max(DIFFERS.pings * pingEveryMs, DIFFERS.msMin));
   const forMs = Math.max(0, ...differing.map(({ lagMs = 0 }) => lagMs));
   const hashes = new Set(differing.map(({ status }) => status?.hash));
   const isQueriedOdd = others.length > 1 && differing.length === others.length && hashes.size === 1 && differing[0]!.isSpoke !== true;

@@ -1,68 +1,19 @@
-/** Three voters with TLS behind a shipped proxy. The arguments are `nginx` or `haproxy`, and a folder with the certificate `store`. */
+/** Three voters behind a shipped proxy (behind-proxy.ts). */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { readFile, writeFile } from "node:fs/promises";
-import { Agent, request, type RequestOptions } from "node:https";
-import { text as textOf } from "node:stream/consumers";
-import { isListening, shippedConfiguration, startNginx } from "../../support/nginx.ts";
+import { readFile } from "node:fs/promises";
+import type { Agent, RequestOptions } from "node:https";
+import { setTimeout as sleep } from "node:timers/promises";
 import { PATIENCE_MS } from "../../support/patience.ts";
 import { contentOf, createProcessCluster, primaryOf } from "../../support/process-clusters.ts";
-import { NodeProcess } from "../../support/processes.ts";
+import type { NodeProcess } from "../../support/processes.ts";
 import { withTeardown, type Teardown } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../../torture/site.ts";
-import { needTool } from "../../torture/tools.ts";
+import { ask, clientsOf, isAt, proxy, startProxy, TlsNode } from "./behind-proxy.ts";
 import { outcomeOfHttp, Writer } from "./table.ts";
-
-const [proxy, certs] = process.argv.slice(2);
 
 /** A writer gives up after this. A reader waits as long as the test does, so a proxy that leaves it waiting fails the test. */
 const WRITE_TIMEOUT_MS = 15_000;
-
-const withTls = (text: string): string => text.replaceAll("http://", "https://");
-
-class TlsNode extends NodeProcess {
-  override get url(): string {
-    return withTls(super.url);
-  }
-
-  protected override flags(): string[] {
-    return [...super.flags().map(withTls), `--tls-cert=${certs}/store.crt`, `--tls-key=${certs}/store.key`, `--tls-ca=${certs}/ca.crt`];
-  }
-}
-
-/** Only the nodes' addresses and the folder of the certificates differ from the shipped file. */
-async function startProxy(t: Teardown, nodes: readonly NodeProcess[]): Promise<void> {
-  const config = (await shippedConfiguration(proxy === "nginx" ? "nginx.conf" : "haproxy.cfg"))
-    .replace(/n(\d)\.example\.org:8001/g, (_, n: string) => new URL(nodes[Number(n) - 1]!.url).host)
-    .replaceAll("/etc/concord", certs!);
-  if (proxy === "nginx") return void (await startNginx(t, config, 443));
-  await writeFile(`${certs}/store.pem`, await Promise.all(["crt", "key"].map((ending) => readFile(`${certs}/store.${ending}`))));
-  await writeFile(`${certs}/haproxy.cfg`, config);
-  const haproxy = spawn(needTool("haproxy"), ["-db", "-f", `${certs}/haproxy.cfg`], { stdio: ["ignore", "ignore", "inherit"] });
-  t.teardown(() => haproxy.kill("SIGKILL"));
-  await waitFor("HAProxy", () => isListening(443));
-}
-
-function ask(agent: Agent, options: RequestOptions, body?: string): Promise<{ readonly status: number; readonly text: string }> {
-  return new Promise((resolve, reject) => {
-    const sent = request({ host: "127.0.0.1", agent, ...options }, (incoming) => {
-      textOf(incoming).then((text) => resolve({ status: incoming.statusCode!, text }), reject);
-    });
-    sent.on("error", reject).end(body);
-  });
-}
-
-/** The proxies choose a node by the client's address. Resolves with three clients for each node. */
-async function clientsOf(nodes: readonly NodeProcess[]): Promise<Agent[][]> {
-  const clients = nodes.map((): Agent[] => []);
-  for (let last = 2; clients.some(({ length }) => length < 3); last++) {
-    const agent = new Agent({ keepAlive: true, localAddress: `127.0.0.${last}` });
-    const { name } = JSON.parse((await ask(agent, { path: "/status" })).text) as { readonly name: string };
-    clients[nodes.findIndex((node) => node.name === name)]!.push(agent);
-  }
-  return clients;
-}
 
 function startWriters([incrementing, claiming]: readonly Agent[], at: number): Writer[] {
   const write = (agent: Agent, options: RequestOptions, body?: string) =>
@@ -83,6 +34,17 @@ async function checkReuse(agent: Agent): Promise<void> {
   // HAProxy checks each node once a second.
   const checks = (3 * (performance.now() - sinceMs)) / 1_000;
   assert.ok((await opened()) - before - checks < 50, "the proxy opens a connection for each request");
+}
+
+/** HAProxy passes bytes, and so can only close the connection. */
+async function checkWithoutMajority([last, ...others]: readonly NodeProcess[], agent: Agent): Promise<void> {
+  await Promise.all(others.map((node) => node.end("SIGKILL")));
+  await waitFor("the last voter to be unready", async () => (await fetch(`${last!.url}/readyz`)).status === 503);
+  await sleep(200);
+  for (let i = 0; i < 40; i++) {
+    const answer = await ask(agent, { method: "POST", path: "/v1/kv/alone/increment" });
+    assert.equal(outcomeOfHttp(answer), "refused", answer.text);
+  }
 }
 
 async function play(t: Teardown): Promise<void> {
@@ -107,8 +69,6 @@ async function play(t: Teardown): Promise<void> {
   const allReadsSucceed = async (): Promise<void> => {
     for (let i = 0; i < 20; i++) assert.deepEqual(await Promise.all(readers.map(read)), [200, 200, 200]);
   };
-  const isAt = async (agent: Agent, { name }: NodeProcess): Promise<boolean> =>
-    (await ask(agent, { path: "/status" }).catch(() => undefined))?.text.includes(`{"name":"${name}"`) === true;
   const signal = ({ pid }: NodeProcess, name: NodeJS.Signals) => process.kill(pid, name);
   const faults: Record<string, (node: TlsNode) => Promise<() => unknown>> = {
     stopped: (node) => node.end("SIGTERM").then(() => () => node.start()),
@@ -133,6 +93,7 @@ async function play(t: Teardown): Promise<void> {
     writers.flatMap((writer) => writer.lies(content)),
     [],
   );
+  if (proxy === "nginx") await checkWithoutMajority(nodes, readers[0]!);
   for (const agent of clients.flat()) agent.destroy();
   console.log("no write counted twice");
 }

@@ -19,7 +19,7 @@ export type Outcome = "stored" | "refused" | "unknown";
 
 export function outcomeOfHttp({ status, text }: { readonly status: number; readonly text: string }): Outcome {
   if (status < 300) return "stored";
-  if (status < 500 && status !== 408) throw new RangeError(`a right request got ${status}: ${text}`);
+  if (status < 500 && status !== 408 && status !== 429) throw new RangeError(`a right request got ${status}: ${text}`);
   return NOT_WRITTEN.http.includes(`${status} ${/"type":"[^"]*#([\w-]+)"/.exec(text)?.[1]}`) ? "refused" : "unknown";
 }
 

@@ -26,7 +26,7 @@ const conflicts = v.pipe(
   ),
 );
 
-const view = v.object({ nowMs: v.number(), nodes: v.array(node), conflicts: v.optional(conflicts) });
+const view = v.object({ nowMs: v.number(), pingEveryMs: v.optional(v.number()), nodes: v.array(node), conflicts: v.optional(conflicts) });
 
 export function createClusterView({ cluster }: OperationDeps): Operation {
   return createOperation({
