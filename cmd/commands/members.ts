@@ -4,7 +4,7 @@
  */
 import type { Client } from "../../lib/client/sdk/client.ts";
 import type { MemberRow } from "../../lib/server/members.ts";
-import { downCauseOf } from "../../lib/core/interface/problem-codes.ts";
+import { causeOf } from "../../lib/web/status.ts";
 import { siteFindings } from "../../lib/web/run/site-findings.ts";
 import { clockFindings } from "../../lib/web/run/time-findings.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
@@ -128,7 +128,7 @@ function renderMembers({ cluster, members: rows }: MembersResponse, nowMs: numbe
 function problemsOf(row: MemberRow): string[] {
   const { name, why = "" } = row;
   const findings = [...siteFindings(name, row), ...clockFindings(name, row.clockAheadMs)];
-  return (row.cause ?? downCauseOf(why)) === "call-refused" ? [`${name}: ${why}.`] : findings.map(({ what, text }) => `${what}. ${text}`);
+  return causeOf(row) === "call-refused" ? [`${name}: ${why}.`] : findings.map(({ what, text }) => `${what}. ${text}`);
 }
 
 function cellsOf({ id, name, addresses, state, asked, sinceMs, inSync, lagMs, via }: MemberRow, nowMs: number): string[] {

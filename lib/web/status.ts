@@ -198,7 +198,7 @@ export interface Cluster {
 }
 
 /** Undefined unless the node is down for a known reason. */
-export function causeOf({ state, cause, why }: ClusterNode): DownCause | undefined {
+export function causeOf({ state, cause, why }: Partial<PeerFacts> & { readonly state: string }): DownCause | undefined {
   return state !== "down" || why === undefined ? undefined : (cause ?? downCauseOf(why));
 }
 

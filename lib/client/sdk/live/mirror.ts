@@ -17,8 +17,8 @@ type ReadCalls = Pick<Calls<Record<string, unknown>>, "read"> & { readonly watch
 
 const KEYS_MAX = 100_000;
 
-/** How many requests for one page are sent together, in turn. A balancer that counts connections spreads only those that overlap. */
-const BURSTS = [1, 1, 1, 1, 4, 12];
+/** How many further requests for one page are sent together, in turn. A balancer that counts connections spreads only those that overlap. */
+const BURSTS = [1, 1, 1, 4, 12];
 
 /** A listing is costly, and the balancer may never lead to the watched node. */
 const DOUBT_BACKOFFS = 10;
