@@ -98,7 +98,8 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
 /** The lag that a peer reports for the node with this name. */
 function lagReportedIn(result: StatusResult, name: string): number {
   const { peers } = "status" in result ? (result.status as Partial<NodeStatus>) : {};
-  return Number(Array.isArray(peers) && peers.find((peer: MemberView | null) => peer?.name === name)?.lagMs) || 0;
+  const listed: readonly (MemberView | null)[] = Array.isArray(peers) ? peers : [];
+  return Number(listed.find((peer) => peer?.name === name)?.lagMs) || 0;
 }
 
 const NO_STATUS = "its response is not a status";

@@ -55,7 +55,9 @@ class LiveMap implements Mirror<unknown> {
         reject(error);
         this.close();
       };
-      const fill = (): void => void this.#fill(resolve).catch(end);
+      const fill = (): void => {
+        this.#fill(resolve).catch(end);
+      };
       this.#watch.opened.then(fill, end);
       this.#follow(fill).catch(end);
     });
