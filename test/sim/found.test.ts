@@ -339,6 +339,7 @@ for (const [seed, title] of [
   [1_880_000_000_339, "the only voter that counts is elected once its disk has space"],
   [1_880_000_000_843, "a node that has just started need not report a value that is below its floor"],
   [1_880_000_001_186, "the simulated disk ends a write that an empty batch overlaps"],
+  [1_880_000_001_550, "a request may be refused for a disk that was full only while it waited"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed, { primary: "voters" }))).failure, undefined);

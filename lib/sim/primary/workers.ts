@@ -95,7 +95,8 @@ export class Workers {
     const primary = machine.running!.node.primary!;
     const { term } = primary.current!;
     const checkCopy = copies.begin(machine);
-    const expected = expectedErrorsOf(machine, world.events.nowMs);
+    const startedMs = world.events.nowMs;
+    const expected = expectedErrorsOf(machine, startedMs);
     try {
       // As writes, because the gate would hide a read's unknown outcome from the checks.
       const { dots, onReply } = await runConfirmed(primary, true, () => this.#runAndLinger(machine));
@@ -106,6 +107,8 @@ export class Workers {
       failures.onReply(dots);
       voters?.onReply(dots);
     } catch (error) {
+      // A disk may have filled, and got space again, while the request waited.
+      if ([...world.disks.values()].some(({ fullUntilMs }) => fullUntilMs > startedMs)) expected.add("disk-full");
       if (!(error instanceof ConcordError) || !(expected.has(error.code) || expectedErrorsOf(machine, world.events.nowMs).has(error.code)))
         world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
       else if (error.code === "unknown-outcome") failures.onUnknownOutcome(machine, term);
