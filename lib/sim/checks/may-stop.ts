@@ -103,7 +103,9 @@ class Operator {
     const revived = deleted.find((record) => !isRewound(record) && fateOf(record, all) === "live");
     if (revived !== undefined) this.#world.fail("only-copy", `${name} may stop, but no other disk knows that ${revived.key} was replaced`);
     // A write that all disks had lost can only come from a dead process, whose late push looks like one of its successor.
-    for (const record of records.filter(({ dot, fate }) => disk.isLive(dot) && fate !== "unknown")) {
+    // A deposed primary may have discarded a write that no client knows of, in a batch that has not reached its disk.
+    const isDiscarded = ({ dot }: WriteRecord): boolean => this.#world.mayDiscard(dot) && this.#machine.store?.context.has(dot) === false;
+    for (const record of records.filter((one) => disk.isLive(one.dot) && one.fate !== "unknown" && !isDiscarded(one))) {
       const what = `${name} may stop, but ${this.#world.ledger.label(record.dot)} of ${record.key}`;
       if (fateOf(record, all) === "unknown") this.#world.fail("only-copy", `${what} is on no other disk`);
       if (record.node === name && fateOf(record, fit) === "unknown") this.#world.fail("unfit-copy", `${what} has no copy that counts`);
