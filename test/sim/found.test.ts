@@ -327,6 +327,7 @@ for (const [seed, title] of [
   [1_890_000_001_541, "a value that is overwritten after a rebuild does not return with a touch"],
   [1_890_000_002_706, "a hub under a new cluster name may drop its members until they call"],
   [1_890_000_007_544, "a touched value returns from a peer, although the disk has lost its key's name too"],
+  [1_890_000_009_675, "a repair copies no store, although the peer lacks more values than a sketch holds"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed))).failure, undefined);
@@ -340,6 +341,7 @@ for (const [seed, title] of [
   [1_880_000_000_843, "a node that has just started need not report a value that is below its floor"],
   [1_880_000_001_186, "the simulated disk ends a write that an empty batch overlaps"],
   [1_880_000_001_550, "a request may be refused for a disk that was full only while it waited"],
+  [1_880_000_001_657, "a deposed primary may stop while its disk still has a write that it has discarded"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed, { primary: "voters" }))).failure, undefined);

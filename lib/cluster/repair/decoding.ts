@@ -19,8 +19,10 @@ import type { Sketches } from "./sketches.ts";
 /** Cells examined per step: 1 ms, or about 10 ms before JIT warm-up. The dots of a larger sketch are sorted in separate steps. */
 const STEP_CELLS = 4_096;
 
-/** The dots that one node holds and the other has removed. */
+/** The dots that only one node holds, apart from those that we must still request. */
 export interface Differences {
+  /** Only we hold these, and they have not seen them. */
+  readonly news: Context;
   /** Only we hold these, and they have seen them. */
   readonly drops: Context;
   /** Only they hold these, and we have seen them. */
@@ -28,8 +30,6 @@ export interface Differences {
 }
 
 export interface Decoded extends Differences {
-  /** Only we hold these, and they have not seen them. */
-  readonly news: Context;
   /** Only they hold these, and we have not seen them. */
   readonly missing: Context;
 }
@@ -43,7 +43,7 @@ export interface DecodingOptions {
 }
 
 export class Decoding {
-  readonly #known: Differences;
+  readonly #known: { readonly onlyOurs: Context; readonly onlyTheirs: Context };
   readonly #theirs: Context;
   readonly #ours: Context;
   readonly #steps: Steps<Decoded | "undecodable">;
@@ -53,8 +53,9 @@ export class Decoding {
 
   /** Throws `malformed` if the frame is invalid or has more than `cellsMax` cells. */
   constructor(store: Store, sketches: Sketches, frame: Uint8Array, theirs: Context, options: DecodingOptions = {}) {
-    const { cellsMax = SKETCH_CELLS_MAX, asOfStart = false, known = { drops: new Context(), onlyTheirs: new Context() } } = options;
-    this.#known = known;
+    const { cellsMax = SKETCH_CELLS_MAX, asOfStart = false, known } = options;
+    this.#known = { onlyOurs: known?.drops.clone() ?? new Context(), onlyTheirs: known?.onlyTheirs ?? new Context() };
+    if (known !== undefined) this.#known.onlyOurs.join(known.news);
     const sketch = readSketch(frame, { key: sketches.key, cellsMax });
     this.#theirs = theirs;
     this.#ours = asOfStart ? store.context.clone() : store.context;
@@ -77,7 +78,7 @@ export class Decoding {
   *#decode(ours: Sketch, theirs: Sketch): Steps<Decoded | "undecodable"> {
     const isLong = theirs.cells > STEP_CELLS;
     if (isLong) yield;
-    yield* eachDot(this.#known.drops, (low, counter) => ours.remove(low, counter));
+    yield* eachDot(this.#known.onlyOurs, (low, counter) => ours.remove(low, counter));
     yield* eachDot(this.#known.onlyTheirs, (low, counter) => ours.add(low, counter));
     const peeling = ours.subtract(theirs).decoding({ dotsMax: theirs.cells });
     let peeled = peeling.step(STEP_CELLS);
@@ -98,12 +99,12 @@ export class Decoding {
 
   /** A known difference that no longer holds shows up on the opposite side, and cancels. */
   #classify(decodedOurs: readonly Dot[], decodedTheirs: readonly Dot[]): Decoded {
-    const onlyOurs = decodedOurs.filter((dot) => !this.#known.onlyTheirs.has(dot));
-    const drops = this.#known.drops.minus(Context.of(decodedTheirs));
-    drops.join(Context.of(onlyOurs.filter((dot) => this.#theirs.has(dot))));
-    const news = Context.of(onlyOurs.filter((dot) => !this.#theirs.has(dot)));
+    const onlyOurs = this.#known.onlyOurs.minus(Context.of(decodedTheirs));
+    onlyOurs.join(Context.of(decodedOurs.filter((dot) => !this.#known.onlyTheirs.has(dot))));
+    const news = onlyOurs.minus(this.#theirs);
+    const drops = onlyOurs.minus(news);
     const hasArrived = ({ incarnation, counter }: Dot): boolean => this.#changed.get(dotKey(incarnation, counter))?.live === true;
-    const stillOnlyTheirs = decodedTheirs.filter((dot) => !this.#known.drops.has(dot) && !hasArrived(dot));
+    const stillOnlyTheirs = decodedTheirs.filter((dot) => !this.#known.onlyOurs.has(dot) && !hasArrived(dot));
     const onlyTheirs = this.#known.onlyTheirs.minus(Context.of(decodedOurs));
     onlyTheirs.join(Context.of(stillOnlyTheirs.filter((dot) => this.#ours.has(dot))));
     for (const { dot, live } of this.#changed.values()) if (!live && !drops.has(dot)) onlyTheirs.add(dot);

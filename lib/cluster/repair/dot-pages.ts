@@ -65,6 +65,7 @@ export class DotPages implements Differences {
   /** The union of the pages' contexts. */
   readonly context = new Context();
   readonly drops = new Context();
+  readonly news = new Context();
   readonly onlyTheirs = new Context();
   /** The peer holds these, and this node has not seen them. */
   readonly missing = new Context();
@@ -116,8 +117,8 @@ export class DotPages implements Differences {
       [at] = mine.splice(STEP_ROWS);
       for (const dot of mine) {
         if (live.has(dot)) shared.add(dot);
-        // A dot outside the page's context is a write that the peer has not received yet.
         else if (seen.has(dot)) this.drops.add(dot);
+        else this.news.add(dot);
       }
       if (at !== undefined) yield;
     }
