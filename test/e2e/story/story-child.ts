@@ -19,8 +19,11 @@ interface Cost {
 
 const NOTHING: Cost = { lost: 0, doubled: 0, surplus: 0, errors: 0 };
 
-/** Its workers lose the jobs of one response, and its producer resends one push. The guide's client is elsewhere. */
-const FOLLOWER_FAILS: Cost = { ...NOTHING, lost: WORKERS_PER_NODE / 2, doubled: 1 };
+/** Its workers lose the jobs that were on their way, and its producer resends one push. The guide's client is elsewhere. */
+const FOLLOWER_DIES: Cost = { ...NOTHING, lost: WORKERS_PER_NODE, doubled: 1 };
+
+/** One response has at most the jobs that were pushed together. A primary that went on popping would lose one for each worker. */
+const FOLLOWER_FREEZES: Cost = { ...FOLLOWER_DIES, lost: PRODUCERS + 1 };
 
 /** Each client has one write without an answer, and so has the worker that was given its job. */
 const PRIMARY_FAILS: Cost = { lost: 2 * PRODUCERS, doubled: PRODUCERS, surplus: 1, errors: Infinity };
@@ -65,9 +68,9 @@ async function play(cluster: Cluster, olderTarball: string): Promise<string[]> {
   await chapter("the way back", OLDER_STOPS, () => chapters.changeVersion(cluster, olderTarball));
   await chapter("the upgrade", OLDER_STOPS, () => chapters.changeVersion(cluster, TARBALL));
   await follow(cluster.servers[0]!, "upgrading", "--version");
-  await chapter("a frozen follower", FOLLOWER_FAILS, chapters.freezeFollower);
+  await chapter("a frozen follower", FOLLOWER_FREEZES, chapters.freezeFollower);
   await chapter("a killed primary", PRIMARY_FAILS, chapters.killPrimary);
-  await chapter("a replaced machine", FOLLOWER_FAILS, chapters.replaceMachine);
+  await chapter("a replaced machine", FOLLOWER_DIES, chapters.replaceMachine);
   await chapter("a mistake", NOTHING, chapters.undoMistake);
   await chapter("a restore", RESTORE, () => chapters.restore(cluster, application, [before, after]));
   return tooCostly;

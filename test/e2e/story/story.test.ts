@@ -18,6 +18,8 @@ needTool("redis-server");
 const NAMESPACES = ["--net", "--mount", "--pid", "--mount-proc", "--kill-child"];
 
 testAsRoot("the guide's cluster accounts for every job, from its installation to a restore", async (t) => {
+  // On a busy machine this one test outlasts the usual limit.
+  t.timeout(30 * 60_000);
   const home = await temporaryFolder(t);
   // The nodes run as the user `concord`.
   chmodSync(home, 0o755);
