@@ -35,7 +35,8 @@ export function createCommands(deps: CommandsDeps): Commands {
     peers: () => node.replica.membership.peers(),
     recipientsAt: (peer) => node.replica.members.relays.recipientsAt(node.replica.membership.find(peer)!),
     firstExchange: random.uint32(),
-    onPublished: (publications) => publications.forEach((publication) => runner.store.channels.deliver(publication)),
+    monotonicMs: () => clock.now().monotonicMs,
+    onPublished: (publications) => runner.store.channels.deliverAll(publications),
     subscribersOf: (channel) => runner.store.channels.countSubscribers(channel),
     onLost: (peer) => log.write("warn", `${peer} cannot keep up with the messages published on this node; some were dropped`),
   });

@@ -2,7 +2,8 @@
  * Forwards pub/sub messages from this node to the subscribers on other nodes.
  *
  * One message per peer is in flight at a time. This keeps publications in order, and those that arrive meanwhile are sent together.
- * Delivery is best effort: a peer misses publications while it is down or its queue is full. A relay (../membership/relays.ts) forwards
+ * A peer acknowledges a message when it has delivered it, and publishers wait for a prompt peer that falls behind. Otherwise delivery is
+ * best effort: a peer misses publications while it is down, or slow and its queue is full. A relay (../membership/relays.ts) forwards
  * them for one hop. They are never sent again by another relay, so no subscriber gets one twice.
  */
 import { MESSAGES, PUBLICATIONS_MAX, type Publication, type Publish, type PublishAck } from "../../core/wire/message.ts";
@@ -16,8 +17,9 @@ export interface BroadcastDeps {
   /** To whom the peer is to forward this node's publications. */
   readonly recipientsAt?: (peer: string) => Recipients;
   readonly later: (run: () => void, afterMs: number) => { cancel(): void };
-  /** Publications from other nodes. The bytes are views into the message, valid only during the call. */
-  readonly onPublished: (publications: readonly Publication[]) => void;
+  readonly monotonicMs: () => number;
+  /** Publications from other nodes. The bytes are views into the message. The acknowledgement waits for the promise, if there is one. */
+  readonly onPublished: (publications: readonly Publication[]) => Promise<void> | undefined;
   /** The number of this node's subscribers of a channel. */
   readonly subscribersOf: (channel: Uint8Array) => number;
   /** The queue for this peer is full. The peer misses publications until it catches up. */
@@ -36,6 +38,12 @@ const WAITING_MAX = 100_000;
 /** A message without a reply after this time counts as lost, and the next one is sent. */
 export const LOST_AFTER_MS = 5_000;
 
+/** Publishers wait only for a peer that has acknowledged its last message within this time. A slow link would set the pace for all. */
+export const PROMPT_MS = 500;
+
+/** How long they wait for one message. A node that is behind also acknowledges after this time, well before the message counts as lost. */
+export const PATIENCE_MS = 1_500;
+
 /** A peer that has not counted its subscribers after this time is left out of the sum. */
 const COUNT_TIMEOUT_MS = 2_000;
 
@@ -45,8 +53,11 @@ const SENDERS_MAX = 256;
 interface PeerQueue {
   readonly waiting: { readonly publication: Publication; readonly isOwn: boolean }[];
   bytes: number;
-  inFlight: { readonly exchange: number; readonly timer: { cancel(): void } } | undefined;
+  inFlight: { readonly exchange: number; readonly sentMs: number; readonly timer: { cancel(): void } } | undefined;
   isDropping: boolean;
+  isSlow: boolean;
+  /** The publishers that wait for the message in flight. */
+  readonly publishers: (() => void)[];
 }
 
 export class Broadcast {
@@ -62,9 +73,30 @@ export class Broadcast {
     this.#exchange = deps.firstExchange;
   }
 
-  /** The caller must not modify the bytes afterwards. */
-  publish(publication: Publication): void {
+  /** The caller must not modify the bytes afterwards. It should wait for the promise, if there is one, before it publishes more. */
+  publish(publication: Publication): Promise<void> | undefined {
     this.#enqueue(publication, undefined);
+    return this.#whenRoom();
+  }
+
+  /** The other three quarters of a queue are for publications that cannot wait, and for the last one of each publisher. */
+  #whenRoom(): Promise<void> | undefined {
+    for (const { bytes, waiting, inFlight, isSlow, publishers } of this.#queues.values()) {
+      if (isSlow || inFlight === undefined || (bytes < WAITING_BYTES_MAX / 4 && waiting.length < WAITING_MAX / 4)) continue;
+      const leftMs = inFlight.sentMs + PATIENCE_MS - this.#deps.monotonicMs();
+      if (leftMs > 0) return this.#atMost(leftMs, (done) => publishers.push(done)).then(() => this.#whenRoom());
+    }
+    return undefined;
+  }
+
+  #atMost(ms: number, wait: (done: () => void) => unknown): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#deps.later(resolve, ms);
+      wait(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
   }
 
   /** `recipients`: undefined for a publication of this node. */
@@ -92,16 +124,17 @@ export class Broadcast {
   }
 
   /** Returns the reply. */
-  receive(from: string, message: Publish | PublishAck): PublishAck | undefined {
+  receive(from: string, message: Publish | PublishAck): PublishAck | Promise<PublishAck> | undefined {
     if (message.kind === "publish") {
       const subscribers = message.extras?.channels?.map(this.#deps.subscribersOf);
       if (subscribers !== undefined) return { kind: "publish-ack", exchange: message.exchange, extras: { subscribers } };
       // The HTTP transport retries when a connection closes, so a message can arrive twice.
-      if (this.#lastFrom.get(from) !== message.exchange) this.#deliver(message);
+      const delivered = this.#lastFrom.get(from) === message.exchange ? undefined : this.#deliver(message);
       this.#lastFrom.delete(from);
       this.#lastFrom.set(from, message.exchange);
       if (this.#lastFrom.size > SENDERS_MAX) this.#lastFrom.delete(this.#lastFrom.keys().next().value!);
-      return { kind: "publish-ack", exchange: message.exchange };
+      const reply = { kind: "publish-ack", exchange: message.exchange } as const;
+      return delivered === undefined ? reply : this.#atMost(PATIENCE_MS, (done) => delivered.then(done)).then(() => reply);
     }
     this.#counting.get(message.exchange)?.(message.extras?.subscribers ?? []);
     for (const [address, queue] of this.#queues) if (queue.inFlight?.exchange === message.exchange) this.#advance(address, queue);
@@ -112,11 +145,13 @@ export class Broadcast {
     return this.#deps.peers().filter(({ isUp, reads }) => isUp && reads >= MESSAGES.publish.number);
   }
 
-  #deliver({ publications, extras }: Publish): void {
-    this.#deps.onPublished(publications);
-    if (extras?.relayTo === undefined) return;
+  /** A relay also waits for its own peers. */
+  #deliver({ publications, extras }: Publish): Promise<void> | undefined {
+    const delivered = this.#deps.onPublished(publications);
+    if (extras?.relayTo === undefined) return delivered;
     for (const { channel, message } of publications)
       this.#enqueue({ channel: Uint8Array.from(channel), message: Uint8Array.from(message) }, extras.relayTo);
+    return this.#whenRoom()?.then(() => delivered) ?? delivered;
   }
 
   #nextExchange(): number {
@@ -138,9 +173,9 @@ export class Broadcast {
   }
 
   #queueFor(address: string): PeerQueue {
-    let queue = this.#queues.get(address);
-    if (queue === undefined) this.#queues.set(address, (queue = { waiting: [], bytes: 0, inFlight: undefined, isDropping: false }));
-    return queue;
+    if (!this.#queues.has(address))
+      this.#queues.set(address, { waiting: [], bytes: 0, inFlight: undefined, isDropping: false, isSlow: false, publishers: [] });
+    return this.#queues.get(address)!;
   }
 
   #drop(address: string): void {
@@ -149,9 +184,11 @@ export class Broadcast {
   }
 
   #advance(address: string, queue: PeerQueue): void {
-    queue.inFlight?.timer.cancel();
+    queue.inFlight!.timer.cancel();
+    queue.isSlow = this.#deps.monotonicMs() - queue.inFlight!.sentMs > PROMPT_MS;
     queue.inFlight = undefined;
     this.#sendNext(address, queue);
+    for (const resume of queue.publishers.splice(0)) resume();
   }
 
   #sendNext(address: string, queue: PeerQueue): void {
@@ -167,7 +204,8 @@ export class Broadcast {
     const relayTo = isOwn ? (this.#deps.recipientsAt?.(address) ?? NOBODY) : NOBODY;
     queue.bytes -= bytes;
     const exchange = this.#nextExchange();
-    queue.inFlight = { exchange, timer: this.#deps.later(() => this.#advance(address, queue), LOST_AFTER_MS) };
+    const timer = this.#deps.later(() => this.#advance(address, queue), LOST_AFTER_MS);
+    queue.inFlight = { exchange, sentMs: this.#deps.monotonicMs(), timer };
     this.#deps.transport.send(peer.route, { kind: "publish", exchange, publications, ...(relayTo !== NOBODY && { extras: { relayTo } }) });
   }
 }

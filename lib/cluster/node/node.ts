@@ -39,6 +39,9 @@ import { Reservations } from "./reservations.ts";
 /** Backpressure: further inputs are rejected as `overloaded`. At 1 KB each, a full inbox takes about 16 MB. */
 export const INBOX_MAX = 16_384;
 
+/** After this long the loop lets other clients in, even if its batch has room. */
+const TURN_MS = 10;
+
 /** After this many writes a sweep takes a longer slice, to keep up. A rest as well would make each next slice longer still. */
 const HURRIED_FROM_WRITES = 256;
 
@@ -64,7 +67,7 @@ export interface NodeListeners {
   /** A repair has added keys that this node did not have. */
   onArrivals?(keys: readonly EntryKey[]): void;
   /** A pub/sub message from a peer, or its acknowledgement. Returns the reply. */
-  onPublish?(from: string, message: Publish | PublishAck): PublishAck | undefined;
+  onPublish?(from: string, message: Publish | PublishAck): PublishAck | Promise<PublishAck> | undefined;
   /** The storage failed or an invariant broke, and the node has stopped. Called once. */
   onFailure?(error: Error): void;
   readonly messages?: MessageListener;
@@ -185,7 +188,7 @@ export class Node {
     if (message.kind === "publish" || message.kind === "publish-ack") {
       // An acknowledgement has no `reply`, and must still reach the listener.
       const answer = this.#listeners.onPublish?.(from, message);
-      return reply?.(answer);
+      return answer instanceof Promise ? void answer.then(reply) : reply?.(answer);
     }
     const { messages } = this.#listeners;
     const answer = messages?.isOn === true ? observed(messages, from, message, reply) : reply;
@@ -288,10 +291,11 @@ export class Node {
   #run(): void {
     do {
       const now = this.#deps.clock.now();
+      const isTurnOver = this.#beginTurn();
       while (this.#canCollect) {
         const queued = this.#collect();
         this.#decide(queued, now);
-        if (isSlow(queued.input) || queued.input === this.#unfinished) break;
+        if (isSlow(queued.input) || queued.input === this.#unfinished || isTurnOver()) break;
       }
       // A confirmation releases replies at once. They do not wait for the batch that it is in.
       this.#primary?.notify();
@@ -299,6 +303,14 @@ export class Node {
     } while (this.#deps.defer === undefined && this.#canCollect);
     this.#isScheduled = false;
     this.#schedule();
+  }
+
+  /** Returns a function to call after each input. It reads the clock only now and then. */
+  #beginTurn(): () => boolean {
+    const nowMs = this.#deps.pace?.nowMs ?? (() => 0);
+    const untilMs = nowMs() + TURN_MS;
+    let inputs = 0;
+    return () => ++inputs % 32 === 0 && nowMs() > untilMs;
   }
 
   get #unfinished(): Input | undefined {

@@ -1,7 +1,8 @@
 /** Forwarding publications to other nodes: in order, once, within limits, and only to nodes that support them. */
 import test from "ava";
 import type { Message, Publish } from "../../../lib/core/wire/message.ts";
-import { Broadcast, LOST_AFTER_MS, WAITING_BYTES_MAX } from "../../../lib/cluster/node/broadcast.ts";
+import { Broadcast, LOST_AFTER_MS, PATIENCE_MS, PROMPT_MS, WAITING_BYTES_MAX } from "../../../lib/cluster/node/broadcast.ts";
+import { flushMicrotasks } from "../../support/driven-nodes.ts";
 
 interface FakePeer {
   readonly address: string;
@@ -23,22 +24,30 @@ function open() {
   const heard: string[] = [];
   const lost: string[] = [];
   const timers = new Set<() => void>();
+  const waits = new Set<() => void>();
+  const state = { nowMs: 0, delivery: undefined as Promise<void> | undefined };
   const broadcast = new Broadcast({
     transport: { send: (to: string, message: Message) => void sent.push({ to, message: message as Publish }) },
     peers: () => peers,
     later(run, afterMs) {
-      if (afterMs === LOST_AFTER_MS) timers.add(run);
-      return { cancel: () => timers.delete(run) };
+      const kind = afterMs === LOST_AFTER_MS ? timers : waits;
+      kind.add(run);
+      return { cancel: () => kind.delete(run) };
     },
-    onPublished: (publications) => heard.push(...publications.map(({ message }) => Buffer.from(message).toString())),
+    monotonicMs: () => state.nowMs,
+    onPublished(publications) {
+      heard.push(...publications.map(({ message }) => Buffer.from(message).toString()));
+      return state.delivery;
+    },
     subscribersOf: (channel) => channel.length,
     onLost: (peer) => lost.push(peer),
     firstExchange: 0xffff_fffe,
   });
-  const publish = (text: string | Buffer): void => broadcast.publish({ channel: Buffer.from("c"), message: Buffer.from(text) });
+  const offer = (text: string | Buffer) => broadcast.publish({ channel: Buffer.from("c"), message: Buffer.from(text) });
+  const publish = (text: string | Buffer): void => void offer(text);
   const acknowledge = (): void => void broadcast.receive("b:1", { kind: "publish-ack", exchange: sent.at(-1)!.message.exchange });
   const texts = (): string[][] => sent.map(({ message }) => message.publications.map((one) => Buffer.from(one.message).toString()));
-  return { peers, sent, heard, lost, timers, broadcast, publish, acknowledge, texts };
+  return { peers, sent, heard, lost, timers, waits, state, broadcast, offer, publish, acknowledge, texts };
 }
 
 test("one message is in flight at a time, later publications share the next, and older nodes get none", (t) => {
@@ -86,4 +95,53 @@ test("a duplicate message is delivered once", (t) => {
   const message: Publish = { kind: "publish", exchange: 7, publications: [{ channel: Buffer.from("c"), message: Buffer.from("x") }] };
   for (const from of ["b", "b", "c"]) t.deepEqual(broadcast.receive(from, message), { kind: "publish-ack", exchange: 7 });
   t.deepEqual(heard, ["x", "x"]);
+});
+
+const EIGHTH = Buffer.alloc(WAITING_BYTES_MAX / 8);
+
+async function isPending(promise: unknown): Promise<boolean> {
+  return Promise.race([Promise.resolve(promise).then(() => false), flushMicrotasks().then(() => true)]);
+}
+
+test("a publisher waits until a prompt peer's queue is under a quarter again", async (t) => {
+  const { offer, publish, acknowledge, waits } = open();
+  t.deepEqual([offer(EIGHTH), offer(EIGHTH)], [undefined, undefined]);
+  publish(EIGHTH);
+  const waiting = offer(EIGHTH);
+  acknowledge();
+  t.true(await isPending(waiting));
+  acknowledge();
+  t.false(await isPending(waiting));
+  t.is(waits.size, 0);
+});
+
+test("a publisher gives up on a silent peer, and waits for a slow one only once that is prompt again", async (t) => {
+  const { offer, publish, acknowledge, waits, state } = open();
+  for (let i = 0; i < 5; i++) publish(EIGHTH);
+  const waiting = offer("x");
+  state.nowMs += PATIENCE_MS;
+  for (const run of waits) run();
+  t.false(await isPending(waiting));
+  t.is(offer("x"), undefined);
+  acknowledge();
+  t.is(offer("x"), undefined);
+  state.nowMs += PROMPT_MS;
+  acknowledge();
+  t.true(await isPending(offer("x")));
+});
+
+test("a message is acknowledged when it has been delivered, or after a time", async (t) => {
+  const { broadcast, waits, state } = open();
+  let deliver = (): void => undefined;
+  const receive = (exchange: number) => {
+    state.delivery = new Promise((resolve) => (deliver = resolve));
+    return broadcast.receive("b", { kind: "publish", exchange, publications: [] });
+  };
+  const first = receive(1);
+  t.true(await isPending(first));
+  deliver();
+  t.deepEqual(await first, { kind: "publish-ack", exchange: 1 });
+  const second = receive(2);
+  for (const run of waits) run();
+  t.deepEqual(await second, { kind: "publish-ack", exchange: 2 });
 });
