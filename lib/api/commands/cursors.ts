@@ -10,7 +10,10 @@ const CURSORS_MAX = 10_000;
 const CHARS_MAX = 32 * 1024 * 1024;
 
 /** Keeps cursors within 14 digits. Some clients hold them as doubles, and Lua and PHP print no more digits of those. */
-const START_MAX = 2 ** 46;
+const HIGH_MAX = 2 ** 14;
+
+/** The low 32 bits stay between 0 and this. Some programs keep only those, in a signed integer. Others turn any long cursor into this. */
+const INT_MAX = 2 ** 31 - 1;
 
 interface Position {
   readonly after: string;
@@ -44,13 +47,16 @@ export class Cursors {
   /** A slow scan keeps its place here, however many pages other scans read meanwhile. */
   readonly #unused = new Positions();
   /** Numbers start at random, so that a cursor from another node or an earlier start is not mistaken for one of these. */
-  #last = Math.floor(Math.random() * START_MAX);
+  readonly #high = 2 ** 32 * Math.floor(Math.random() * HIGH_MAX);
+  #low = Math.floor(Math.random() * INT_MAX);
 
   /** Returns a cursor that means "after this key", or "0" at the end of the scan. */
   issue(after: string | undefined): string {
     if (after === undefined) return "0";
-    this.adopt(String(++this.#last), after);
-    return String(this.#last);
+    this.#low = (this.#low % (INT_MAX - 1)) + 1;
+    const cursor = String(this.#high + this.#low);
+    this.adopt(cursor, after);
+    return cursor;
   }
 
   /** Remembers a cursor of another node, so that a scan goes on when the primary changes. */
@@ -75,7 +81,8 @@ export class Cursors {
   resolve(arg: Buffer, keyspace: Keyspace, key?: Buffer): string | undefined {
     const cursor = arg.toString("latin1");
     if (!/^\d{1,20}$/.test(cursor)) throw new CommandError("ERR invalid cursor");
-    const after = this.use(cursor);
+    if (Number(cursor) === INT_MAX) throw new CommandError("ERR invalid cursor: the client has cut it to 32 bits; keep it as text");
+    const after = this.use(cursor) ?? (Number(cursor) < INT_MAX ? this.use(String(this.#high + Number(cursor))) : undefined);
     // A scan may repeat keys, so it can start again. But a pool of connections to several nodes would do that for ever.
     if (after !== undefined || cursor === "0" || scansAtOneNode(keyspace, key)) return after;
     throw new CommandError("ERR invalid cursor: it has expired, or came from another node or before a restart; start again with 0");

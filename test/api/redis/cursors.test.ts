@@ -59,3 +59,16 @@ test("nodes issue different cursors, which survive as doubles that are printed w
   t.is(new Set(cursors).size, cursors.length);
   for (const cursor of cursors) t.regex(cursor, /^[1-9]\d{0,13}$/);
 });
+
+testInModes("a scan ends although its client keeps the cursor in a signed 32-bit integer", async (t, { port }) => {
+  const send = await connectLines(t, port);
+  for (const [scan, fill] of Object.entries(SCANS)) {
+    await send("FLUSHALL");
+    await send(fill);
+    let [cursor, pages] = [0n, 0];
+    do cursor = BigInt.asIntN(32, BigInt(/^\[\$(\d+)/.exec(await send(`${scan} ${cursor} COUNT 50`))![1]!));
+    while (cursor !== 0n && ++pages < 20);
+    t.true(pages >= 3 && pages < 20, `${scan} took ${pages} pages`);
+  }
+  t.regex(await send("SCAN 2147483647"), /^-ERR invalid cursor: the client has cut it/);
+});
