@@ -22,7 +22,11 @@ export function admit(match: RouteMatch): Middleware {
   return async (c, next) => {
     const { incoming, outgoing, refuse, port, isInProcess } = c.env;
     const isForClients = !isUrgent && match.route?.who !== "peer" && port?.serves !== "peers";
-    if (refuse !== undefined && isForClients) return errorResponse(c, new HttpError(503, refuse(), { headers: { ...RETRY, ...CLOSE } }));
+    if (refuse !== undefined && isForClients) {
+      // Refused clients may retry at once. Answered ahead of the queue, they would keep it waiting for the backlog of connections to end.
+      await new Promise<void>((resolve) => queue.run(resolve));
+      return errorResponse(c, new HttpError(503, refuse(), { headers: { ...RETRY, ...CLOSE } }));
+    }
     const wrongPort = checkPort(match.route, c.env);
     if (wrongPort !== undefined) return errorResponse(c, new HttpError(403, wrongPort));
     const { socket } = incoming;
