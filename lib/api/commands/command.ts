@@ -11,7 +11,6 @@ import type { Draft } from "../../core/transactions/draft.ts";
 import type { Transactions } from "../../core/transactions/transactions.ts";
 import type { WatchNotes } from "./transactions/watch-notes.ts";
 import type { Channels } from "./pubsub/channels.ts";
-import type { Counters } from "./counters.ts";
 import type { ClientPause } from "./client-pause.ts";
 import type { Cursors } from "./cursors.ts";
 import type { KeyEvents } from "./pubsub/key-events.ts";
@@ -42,7 +41,6 @@ export interface CommandContext {
   readonly groups: Groups;
   readonly blocking: Blocking;
   readonly pops: RecentPops;
-  readonly counters: Counters;
   readonly cursors: Cursors;
   readonly pause: ClientPause;
   readonly refusals: Refusals;
@@ -113,13 +111,17 @@ export interface Pop {
   /** The keys to pop from, in order of preference. */
   readonly keys: readonly Buffer[];
   readonly destination?: Buffer;
-  /** Only for streams, whose readers remove nothing and so need no turns: whether the key at this index has something to read. */
+  /** Only for streams, whose readers remove nothing: whether the key at this index has something to read. */
   readonly hasNews?: (stream: Collection, index: number) => boolean;
   /**
    * For a consumer: its group's name, and an item for each consumer of that group who would find something. Its wait also ends when a key
-   * is deleted or gets another type. `take` then throws.
+   * is deleted or gets another type. `take` then throws. `register` creates a consumer that has to wait.
    */
-  readonly group?: { readonly name: string; news(stream: Collection): Iterator<unknown> };
+  readonly group?: {
+    readonly name: string;
+    news(stream: Collection): Iterator<unknown>;
+    register(draft: CommandContext): Promise<unknown>;
+  };
   /** Pops from a key that has members. */
   take(draft: CommandContext, key: Buffer): Promise<Taken>;
 }

@@ -4,6 +4,7 @@ import { errorOfSplitWrite } from "../../core/routing/spread.ts";
 import { take } from "../../core/collections/view.ts";
 import { BINARY_KEYS } from "../../core/data/binary-keys.ts";
 import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
+import { ConcordError } from "../../core/errors.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
@@ -262,10 +263,12 @@ function expireCommand(name: string, time: string, unit: string): Command {
     usage: `key ${time} [NX | XX | GT | LT]`,
     count: [2, 4],
     effect: "change",
+    effectWith: (args) => (args.length === 2 ? "write" : "change"),
     keys: ONE_KEY,
     about: "Sets when a key expires",
     run(store, [key, amount, ...options]) {
       const ttlMs = timeToLive(unit, amount, store.nowMs(), name);
+      if (options.length === 0) return expireWithoutOptions(store, keyOf(key!), ttlMs);
       const words = options.map(optionName);
       const unknown = words.find((word) => !["NX", "XX", "GT", "LT"].includes(word));
       if (unknown !== undefined) throw new CommandError(`ERR Unsupported option ${unknown.slice(0, 40)}`);
@@ -279,6 +282,20 @@ function expireCommand(name: string, time: string, unit: string): Command {
       });
     },
   };
+}
+
+/** An empty hash or set counts as absent. A write earlier in the pipeline may fill it, so a condition decides, and not this read. */
+async function expireWithoutOptions({ values }: CommandContext, key: string, ttlMs: number): Promise<Reply> {
+  const stored = values.kv.get(key);
+  const isEmpty = stored !== undefined && values.unlessEmpty(key, stored) === undefined;
+  try {
+    const condition = isEmpty ? ({ kind: "unmatched", tags: [stored.tag] } as const) : undefined;
+    const { changed } = await values.kv.write([{ ...expiring(key, ttlMs), condition }]);
+    return Number(changed[0]);
+  } catch (error) {
+    if (error instanceof ConcordError && error.code === "condition-failed") return 0;
+    throw error;
+  }
 }
 
 function betweenCounts(): Promise<boolean> {

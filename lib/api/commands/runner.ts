@@ -16,10 +16,9 @@ import type { KeyAccess } from "../../core/transactions/draft.ts";
 import { Transactions } from "../../core/transactions/transactions.ts";
 import { WaitingClients } from "./collections/blocking.ts";
 import { ClientGroups } from "./transactions/group-commit.ts";
-import { createChannels, type CountSubscribers, type Publication } from "./pubsub/channels.ts";
+import { createChannels, type CountSubscribers, type ToPeers } from "./pubsub/channels.ts";
 import { checkArity, runRouted, type CommandContext } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
-import { Counters } from "./counters.ts";
 import { ClientPause } from "./client-pause.ts";
 import { Cursors } from "./cursors.ts";
 import { argumentsIn } from "./databases.ts";
@@ -50,7 +49,7 @@ export interface RunnerDeps extends Pick<CommandContext, "onBulkDeletion"> {
   /** Cluster time. */
   readonly nowMs: () => number;
   /** Forwards a published message to the other nodes. */
-  readonly toPeers: (publication: Publication) => void;
+  readonly toPeers: ToPeers;
   /** Counts the subscribers of channels on the other nodes. */
   readonly countAtPeers?: CountSubscribers;
   readonly log?: Log;
@@ -89,7 +88,7 @@ export function createCommandRunner({
   const store: CommandContext = {
     ...{ keyspace, replication, routed: fetchingFirst(createCommandRouting(keyspace), keyspace), watchNotes: new WatchNotes(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
-    ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors: new Cursors() },
+    ...{ values, transactions: new Transactions(backend, nextTurn), cursors: new Cursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs, pause: new ClientPause() },
     ...{ valueBytesMax, nodeCommands: new Map(), onBulkDeletion, refusals: new Refusals(nowMs, log) },
   };

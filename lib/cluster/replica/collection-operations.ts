@@ -96,7 +96,7 @@ function* planRequest(target: CollectionTarget, request: Request): Steps<Planned
     case "increment-fields":
       return yield* planIncrementFields(target, request.increments, request.expiresAtMs);
     case "increment":
-      if (target.state.source !== undefined) throw new ConcordError("invalid", notANumber(request.by));
+      if (target.state.source !== undefined) throw new CollectionError("wrong-type", notANumber(request.by));
       return { finish: planString(target, request.write) };
     case "put":
       return yield* planPut(target, request.write);

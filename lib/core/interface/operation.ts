@@ -78,6 +78,8 @@ export interface LocalKv extends Kv {
   readonly catchUp: (copies: number) => Promise<boolean>;
   /** Whether new values of this size would be accepted. */
   readonly hasSpace: (bytes: number) => boolean;
+  /** Whether enough writes wait to fill the next batch. A sender that can wait should, long before writes are refused. */
+  readonly isBacklogged: () => boolean;
   /** `only`: the keys of interest, which may change at any time. No event is built for a collection that nobody wants. */
   watch(prefix: string, listener: (event: KvEvent) => void, only?: Pick<ReadonlySet<string>, "has">): () => void;
 }

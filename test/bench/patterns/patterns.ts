@@ -38,6 +38,19 @@ function slidingWindow(): Words[] {
   return [["multi"], ["zadd", key, now, `${now}-${below(1e9)}`], ["zremrangebyrank", key, 0, -11], ["zcard", key], ["exec"]];
 }
 
+function recentHit(n: number): Words[] {
+  const now = Date.now();
+  return [
+    ["zadd", `hits:${n}`, now, `${now}-${below(1e9)}`],
+    ["zremrangebyscore", `hits:${n}`, 0, now - 1_000],
+  ];
+}
+
+/** A pipeline that mixes two commands. */
+function tenTimes(round: (key: number) => Words[]): Words[] {
+  return times(10, () => round(below(KEYS))).flat();
+}
+
 function feed(): Words[] {
   const key = `feed:${below(100)}`;
   return [
@@ -79,6 +92,39 @@ export const PATTERNS: readonly Pattern[] = [
   { name: "EXPIRE of a 4 kB string", request: () => [["expire", `page:${below(KEYS)}`, 86_400]] },
   { name: "a feed: LPUSH, LTRIM to 100, LRANGE of 20", request: feed },
   { name: "a sliding window of ten, in MULTI", request: slidingWindow },
+  {
+    name: "ten times HINCRBY and EXPIRE",
+    request: () =>
+      tenTimes((n) => [
+        ["hincrby", `word:${n}`, "spam", 1],
+        ["expire", `word:${n}`, 3_600],
+      ]),
+  },
+  {
+    name: "ten times INCR and EXPIRE",
+    request: () =>
+      tenTimes((n) => [
+        ["incr", `rate:${n}`],
+        ["expire", `rate:${n}`, 3_600],
+      ]),
+  },
+  {
+    name: "ten times SET and SADD",
+    request: () =>
+      tenTimes((n) => [
+        ["set", `short:${n}`, SHORT],
+        ["sadd", "index", n],
+      ]),
+  },
+  {
+    name: "ten times LPUSH and LTRIM",
+    request: () =>
+      tenTimes((n) => [
+        ["lpush", `recent:${n}`, SHORT],
+        ["ltrim", `recent:${n}`, 0, 4],
+      ]),
+  },
+  { name: "ten times ZADD and ZREMRANGEBYSCORE", request: () => tenTimes(recentHit) },
 ];
 
 /** The commands that write the small keys. */

@@ -19,9 +19,13 @@ const RUN_MS = 500;
 /** The limits are checked between two commits, and a script takes far longer than another command. */
 const SCRIPTS_MAX = 16;
 
-/** Whether a command may start while earlier ones with the effect `running` are not durable yet. It then shares their commit. */
-export function mayJoin({ transactions, groups }: CommandContext, running: Effect, effect: Effect): boolean {
-  return effect === running && (effect === "write" ? !transactions.isReserving : effect === "grouped" && groups.isOpen);
+/**
+ * Whether a command may start while earlier ones with the effect `running` are not durable yet. It then shares their commit.
+ * At a backlogged node each client so keeps one write waiting, however long its pipeline is.
+ */
+export function mayJoin({ transactions, groups, keyspace }: CommandContext, running: Effect, effect: Effect): boolean {
+  if (effect !== running) return false;
+  return effect === "write" ? !transactions.isReserving && !keyspace.kv.isBacklogged() : effect === "grouped" && groups.isOpen;
 }
 
 /** Stops when keys have moved away. Rejects with `elsewhere` if no command has run. */

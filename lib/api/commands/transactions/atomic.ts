@@ -6,7 +6,6 @@ import { localBackend } from "../../../core/transactions/backend.ts";
 import type { Draft } from "../../../core/transactions/draft.ts";
 import { Transactions, type Turn } from "../../../core/transactions/transactions.ts";
 import type { Body, CommandContext } from "../command.ts";
-import { Counters } from "../counters.ts";
 import type { Publication } from "../pubsub/channels.ts";
 import type { Reply } from "../reply.ts";
 import { keyOf } from "../values.ts";
@@ -40,7 +39,6 @@ export async function attempt(store: CommandContext, draft: Draft, body: Body): 
     drafts: [...(store.drafts ?? []), draft],
     // A script inside MULTI gets a draft of its own, because it may be aborted.
     transactions: new Transactions(localBackend(draft, draft.options)),
-    counters: new Counters(draft),
     groups: IN_TRANSACTION,
     channels,
     // A transaction never waits, and runs to its end without its client.

@@ -33,14 +33,15 @@ const LATE_MAX = 10_000;
 
 async function readGroup(store: CommandContext, args: Args): Promise<Reply> {
   const reading = parseReading("XREADGROUP", args);
-  const { keys, names, timeoutMs } = reading;
-  const reply = await store.groups.run(store, keys, (draft) => readAll(draft, reading));
-  if (reply !== NULL_ARRAY || timeoutMs === undefined) return reply;
+  const { keys, ids, names, timeoutMs } = reading;
+  const mayWait = timeoutMs !== undefined && store.client.signal?.aborted === false && ids.every((id) => String(id) === ">");
+  if (!mayWait) return store.groups.run(store, keys, (draft) => readAll(draft, reading));
   const name = textOfBytes(names[0]!);
   const news = (stream: Collection): Iterator<unknown> => undelivered(stream, groupOf(stream, name));
   const hasNews: Pop["hasNews"] = (stream) => news(stream).next().done !== true;
   const take: Pop["take"] = async (draft) => ({ reply: await readAll(draft, reading) });
-  return store.blocking.pop(store, { type: "stream", keys, hasNews, group: { name, news }, take }, timeoutMs, NULL_ARRAY);
+  const register = (draft: CommandContext) => readAll(draft, { ...reading, count: 0 });
+  return store.blocking.pop(store, { type: "stream", keys, hasNews, group: { name, news, register }, take }, timeoutMs, NULL_ARRAY);
 }
 
 /** Endless if the group is gone, so that every waiting consumer gets the error. */
