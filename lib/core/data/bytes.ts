@@ -24,6 +24,11 @@ export class ByteWriter {
     if (this.#bytes.length > KEPT_BYTES) this.#bytes = Buffer.allocUnsafe(256);
   }
 
+  /** What was written, to keep. Call `reset` before the next write. */
+  take(): Buffer {
+    return this.#bytes.length > KEPT_BYTES && this.#bytes.length - this.#end <= SPARE_BYTES ? this.view() : this.copy();
+  }
+
   copy(): Buffer {
     const copy = Buffer.allocUnsafe(this.#end);
     this.#bytes.copy(copy, 0, 0, this.#end);
@@ -93,7 +98,7 @@ export class ByteWriter {
 
   #reserve(more: number): void {
     if (this.#end + more <= this.#bytes.length) return;
-    const larger = Buffer.allocUnsafe(Math.max(2 * this.#bytes.length, this.#end + more));
+    const larger = Buffer.allocUnsafe(Math.max(2 * this.#bytes.length, this.#end + more + SPARE_BYTES));
     larger.set(this.#bytes.subarray(0, this.#end));
     this.#bytes = larger;
   }
@@ -204,6 +209,9 @@ export function malformed(what: string): ConcordError {
 
 /** The largest buffer that a writer keeps on reset. */
 const KEPT_BYTES = 65_536;
+
+/** Room for a checksum behind a large part, which would otherwise double the buffer. */
+const SPARE_BYTES = 16;
 
 /** Shorter strings are copied in JavaScript, which is cheaper than a native call. */
 const NATIVE_FROM_CHARS = 40;

@@ -133,7 +133,7 @@ export function encodeSiblings(siblings: Siblings): Buffer {
     recordWriter.fixedChars(sibling.digest);
     recordWriter.bytes(sibling.value);
   }
-  return recordWriter.copy();
+  return recordWriter.take();
 }
 
 /** The writer's name, followed by the metadata that older versions preserve as a part of it. */

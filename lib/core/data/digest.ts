@@ -12,7 +12,7 @@
  *
  * This is the only file that imports object-hash, which computes the hash shown to users.
  */
-import { hash } from "node:crypto";
+import { createHash, hash } from "node:crypto";
 import objectHash from "object-hash";
 import { putChars, uint32At } from "./bytes.ts";
 import { Chaskey } from "./chaskey.ts";
@@ -136,9 +136,8 @@ function hashOfContent(
 ): string | undefined {
   const value = from === 0 ? bytes : bytes.subarray(from);
   if (plain && !isPlainJson(value)) return undefined;
-  const valueBytes = value.length;
-  const size = 24 + key.length + 3 * contentType.length + valueBytes;
-  const buffer = size <= scratch.length ? scratch : Buffer.allocUnsafe(size);
+  const headBytes = 24 + key.length + 3 * contentType.length;
+  const buffer = headBytes <= scratch.length ? scratch : Buffer.allocUnsafe(headBytes);
   buffer.set(digestKey, 0);
   buffer[16] = CONTENT_TAG;
   buffer[17] = key.length;
@@ -148,8 +147,11 @@ function hashOfContent(
   buffer[typeAt] = typeBytes;
   buffer[typeAt + 1] = typeBytes >>> 8;
   const valueAt = typeAt + 2 + typeBytes;
+  const end = valueAt + value.length;
+  // One call is cheaper than a Hash object, but not than memory for a copy.
+  if (end > buffer.length) return createHash("sha256").update(buffer.subarray(0, valueAt)).update(value).digest("binary");
   buffer.set(value, valueAt);
-  return hash("sha256", buffer.subarray(0, valueAt + valueBytes), "binary");
+  return hash("sha256", buffer.subarray(0, end), "binary");
 }
 
 /**
@@ -243,7 +245,7 @@ export function storeHash(root: Digest, count: number, duplicates = NO_DUPLICATE
 
 const CONTENT_TAG = 1;
 const SHORT_TAG = 3;
-const scratch = Buffer.allocUnsafe(4096);
+const scratch = Buffer.allocUnsafe(16_384);
 
 const OPENING_BRACE = 0x7b;
 const BACKSLASH = 0x5c;

@@ -121,7 +121,7 @@ export const KEPT_BYTES = 2 * 1024 * 1024;
 class Layer {
   #table = new RowTable();
   /** Large values, by reference. The table lists their keys as removed. */
-  readonly #large = new Map<StorageKey, Uint8Array>();
+  #large = new Map<StorageKey, Uint8Array>();
   /** The extra rows that large values count as. */
   #largeRows = 0;
   /** The size of all keys and values. */
@@ -166,7 +166,8 @@ class Layer {
   clear(): void {
     if (this.#table.rows.end > this.#keptBytes) this.#table = new RowTable();
     else this.#table.clear();
-    if (this.#largeRows > 0) this.#large.clear();
+    // A cleared Map keeps its old values until a full garbage collection.
+    if (this.#largeRows > 0) this.#large = new Map();
     this.#largeRows = this.bytes = 0;
   }
 }

@@ -108,7 +108,8 @@ export class LeanStorage implements Storage {
 
   #translate(source: RowPack): RowPack {
     if (source.length === 0) return source;
-    const target = new RowPack(source.end);
+    // An index row brings its whole block. Without room for that, the pack would be copied into one of up to four times its size.
+    const target = new RowPack(source.end + (source.end >> 3) + 512);
     const indexRows: number[] = [];
     for (let row = 0; row < source.end; row = source.after(row)) {
       if (source.kindOf(row) === ENTRY_CODE) addEntry(target, source, row, this.#origins);
