@@ -38,7 +38,6 @@ import { singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
 import { show, showEach, tokenOf, WriteReceipt, WrittenValues, writeErrorOf, type ShowOptions } from "./kv-view.ts";
 import type { Node } from "../node/node.ts";
-import { BATCH_INPUTS_MAX } from "../node/write-batch.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
 import { memberSumOf } from "../replica/reads.ts";
 import type { Peer, RemoteMember, Operation } from "../replica/replica.ts";
@@ -177,7 +176,7 @@ export function createKv(deps: KvDeps): NodeKv {
     keyCount: () => stores.totals().keyCount,
     track: (wanted) => node.changes.track(wanted),
     hasSpace: (bytes) => node.hasSpace(bytes),
-    isBacklogged: () => node.backlog.inbox >= BATCH_INPUTS_MAX || waitingBytes >= WAITING_BYTES_MAX / 4,
+    isBacklogged: () => node.isBacklogged || waitingBytes >= WAITING_BYTES_MAX / 4,
 
     siblings(key) {
       const bytes = checkKey(key);

@@ -32,7 +32,17 @@ import { ExtensionFetch } from "./extension-fetch.ts";
 import { PendingRequests } from "./pending-requests.ts";
 import { NodePrimary } from "./primary.ts";
 import { SpaceCheck } from "./space-check.ts";
-import { isAboutHeartbeats, isRequest, isSlow, isUrgent, WriteBatch, type DurableOutput, type Queued, type Reply } from "./write-batch.ts";
+import {
+  BATCH_INPUTS_MAX,
+  isAboutHeartbeats,
+  isRequest,
+  isSlow,
+  isUrgent,
+  WriteBatch,
+  type DurableOutput,
+  type Queued,
+  type Reply,
+} from "./write-batch.ts";
 import { NodeReplication } from "./replication.ts";
 import { Reservations } from "./reservations.ts";
 
@@ -144,6 +154,11 @@ export class Node {
   /** The number of queued inputs, and of client requests that wait for a result. */
   get backlog(): { readonly inbox: number; readonly writes: number; readonly isFull: boolean } {
     return { inbox: this.#inbox.length, writes: this.#pending.size, isFull: this.#inbox.length >= INBOX_MAX };
+  }
+
+  /** Whether enough inputs wait to fill the next batch. */
+  get isBacklogged(): boolean {
+    return this.#inbox.length >= BATCH_INPUTS_MAX;
   }
 
   /** Whether new values of this size fit on this node, and on enough voters. */
