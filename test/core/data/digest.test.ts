@@ -1,5 +1,6 @@
 /** Digests: sums modulo 2^128 compared with BigInt, and hashes that depend on exactly the intended inputs. */
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import test from "ava";
 import fc from "fast-check";
 import { contentHash, DEFAULT_DIGEST_KEY, Digest, DotHasher, dotHash, shortHash, storeHash } from "../../../lib/core/data/digest.ts";
@@ -94,6 +95,14 @@ test("content: short and long values, and keys of any byte, are hashed alike", (
   t.not(hashOf("k", "text/plain", long), hashOf("k", "text/plain", `${long}x`));
   t.not(hashOf("\xff\x00", "", "1"), hashOf("\xff\x01", "", "1"));
   t.not(hashOf("k", "é".repeat(127), "1"), hashOf("k", "é".repeat(126), "1"));
+});
+
+test("the content hash is the same function on both sides of the size from which a value is not copied", (t) => {
+  const head = Buffer.concat([KEY, Buffer.from("\x01\x01\x00k\x01\x00t", "latin1")]);
+  for (const bytes of [1, 16_360, 16_361, 16_362, 100_000]) {
+    const text = "x".repeat(bytes);
+    t.is(hashOf("k", "t", text), createHash("sha256").update(head).update(text).digest("binary").slice(0, 16), `${bytes} bytes`);
+  }
 });
 
 test("the content hash rejects invalid JSON as malformed, and fails in no other way", (t) => {
