@@ -167,7 +167,7 @@ function networkPartition(queried: Examined, cutOff: readonly Examined[]): Findi
   const name = nameOf(queried);
   const reasons = cutOff.map((node) => `${nameOf(node)}: ${node.why ?? "no answer"}`).join("; ");
   const text =
-    `This machine reaches both sides, but ${name} does not (${reasons}). Check the network, the firewall, and the nodes' cluster keys and certificates. ` +
+    `This machine reaches both sides, but ${name} does not (${reasons}). Unless a node has only just started, check the network, the firewall, and the nodes' cluster keys and certificates. ` +
     `Do not forget, replace or recover any node. To see the other side, run doctor with --node=${cutOff[0]!.address}.`;
   return { what: `A network split separates ${name} from ${listed(cutOff.map(nameOf))}`, isBad: true, text };
 }
