@@ -203,7 +203,9 @@ export class Node {
     if (message.kind === "publish" || message.kind === "publish-ack") {
       // An acknowledgement has no `reply`, and must still reach the listener.
       const answer = this.#listeners.onPublish?.(from, message);
-      return answer instanceof Promise ? void answer.then(reply) : reply?.(answer);
+      if (answer instanceof Promise) void answer.then(reply);
+      else reply?.(answer);
+      return;
     }
     const { messages } = this.#listeners;
     const answer = messages?.isOn === true ? observed(messages, from, message, reply) : reply;
