@@ -144,7 +144,7 @@ const gaps: readonly Mutant[] = [
     name: "gaps: a value outside a page's context is dropped with the others",
     file: "lib/cluster/repair/dot-pages.ts",
     find: "else if (seen.has(dot)) this.drops.add(dot);",
-    replace: "else this.#store.drop(dot);",
+    replace: "else if (true) this.#store.drop(dot);",
   },
   {
     name: "gaps: many deletions lead to a full repair",
