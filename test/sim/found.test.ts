@@ -341,6 +341,7 @@ for (const [seed, title] of [
   [1_880_000_000_843, "a node that has just started need not report a value that is below its floor"],
   [1_880_000_001_186, "the simulated disk ends a write that an empty batch overlaps"],
   [1_880_000_001_550, "a request may be refused for a disk that was full only while it waited"],
+  [1_880_000_001_152, "a merge of all voters needs the data of both machines that have one name"],
   [1_880_000_001_657, "a deposed primary may stop while its disk still has a write that it has discarded"],
 ] as const)
   longTest(title, async (t) => {

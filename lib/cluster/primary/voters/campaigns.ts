@@ -92,14 +92,21 @@ export class MergingCampaign implements Campaign {
   /** Peers beyond a quorum may hold unanswered writes, which would otherwise merge late. They get one lease. */
   #isElected(votes: readonly Reached[], { peers, reached, nowMs }: View): boolean {
     const { catchUp } = this;
-    const { voters, options } = this.#parts;
-    if (catchUp.isBlocked(peers, nowMs) || !voters.isQuorum(votes.filter((peer) => catchUp.isDone(peer)))) return false;
+    const { options } = this.#parts;
+    if (catchUp.isBlocked(peers, nowMs) || !this.#suffice(votes, (peer) => catchUp.isDone(peer))) return false;
     return reached.every((peer) => catchUp.hasEnded(peer)) || nowMs - this.#sinceMs >= leaseMsOf(options.failoverMs, true);
   }
 
+  /** Of two machines with one name, either may hold acknowledged writes. So if both have voted, "all voters" needs the data of both. */
+  #suffice(votes: readonly Reached[], isSource: (peer: Reached) => boolean): boolean {
+    const { voters } = this.#parts;
+    const sources = votes.filter(isSource);
+    return voters.isQuorum(sources) && (voters.isMajority(sources) || votes.every((peer) => isSource(peer) || !voters.isListed(peer)));
+  }
+
   #reviewProgress(votes: readonly Reached[], nowMs: number): Progress {
-    const { voters, options, copy } = this.#parts;
-    if (voters.isQuorum(votes.filter((peer) => !this.catchUp.hasFailed(peer)))) this.#supportedMs = nowMs;
+    const { options, copy } = this.#parts;
+    if (this.#suffice(votes, (peer) => !this.catchUp.hasFailed(peer))) this.#supportedMs = nowMs;
     if (nowMs - this.#supportedMs >= options.failoverMs) return { is: "hopeless", why: "no majority has voted for it and sent its data" };
     const isStuck = nowMs - Math.max(this.#sinceMs, copy.puller.advancedMs) >= SLOW_FACTOR * options.failoverMs;
     return isStuck ? { is: "hopeless", why: "its repairs make no progress" } : PENDING;
