@@ -34,9 +34,14 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
   const records = ledger.records.filter(({ dot }) => filledAtStart.length > 0 && filledAtStart.every((other) => other.isLive(dot)));
   const isOpen = (debt: Debt | undefined): boolean => debt !== undefined && !world.moves.mayGo.has(debt.source);
   const isInContact = (id: string): boolean => replica.membership.peers().some((peer) => peer.id === id && peer.isUp);
+  /** What a filled peer lacked when this node was equal to it. That peer may get it a moment before the claim. */
+  const unowed = new Set<WriteRecord>();
   return {
     /** Call this before the node itself sees the event. */
     onEvent(event: ReplicaEvent): void {
+      const equal = event.kind === "in-sync" && disk.mark !== undefined ? replica.membership.find(event.peer) : undefined;
+      if (equal?.fillState?.isFilled === true && replica.store.count > 0)
+        for (const record of records) if (!replica.store.context.has(record.dot)) unowed.add(record);
       if (event.kind !== "peer-up" || disk.mark === undefined || isOpen(debts.get(disk))) return;
       const { id, address, summary, fillState } = replica.membership.find(event.peer) ?? {};
       if (fillState === undefined || summary === undefined) return;
@@ -55,7 +60,7 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
       const filled = filledDisks();
       const isLostSince = (key: EntryKey): boolean => world.losses.excuseFor(key, debt.sinceMs + 1) !== undefined;
       const held = debt.records.filter(({ dot, key }) => isLostSince(key) || filled.every((one) => one.knows(dot)));
-      const owed = held.filter((record) => isStillOwed(world, record, debt.sinceMs + 1));
+      const owed = held.filter((record) => !unowed.has(record) && isStillOwed(world, record, debt.sinceMs + 1));
       const lacking = owed.find(({ dot }) => !replica.store.context.has(dot));
       if (lacking !== undefined) world.fail("ready-too-soon", `${name} is filled without ${ledger.label(lacking.dot)} of ${lacking.key}`);
     },
