@@ -6,7 +6,7 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { mayStop } from "../../cmd/commands/may-stop.ts";
 import { FILLING_FILE } from "../../lib/server/maintenance/filling.ts";
-import { runCommand } from "../cmd/terminal.ts";
+import { runWithStreams } from "../cmd/terminal.ts";
 import { releasedProgram } from "../released/releases.ts";
 import { testWithSmallDisk, withSmallDisk } from "../support/conditions.ts";
 import { send } from "../support/http.ts";
@@ -21,7 +21,12 @@ import { compared } from "../support/explained.ts";
 
 const MODES = { unpartitioned: [], "--primary": ["--primary"], ring: ["--copies=2", "--partitions=8"] };
 
-const ask = (node: NodeProcess, ...flags: string[]) => runCommand(mayStop, [`--node=${node.url}`, ...flags]);
+/** `stdout` is standard output alone, which scripts read. */
+async function ask(node: NodeProcess, ...flags: string[]) {
+  const run = await runWithStreams(mayStop, [`--node=${node.url}`, ...flags]);
+  return { ...run, stdout: run.bytes.toString() };
+}
+
 const WAIT = `--wait=${PATIENCE_MS / 1_000}`;
 
 const mayDelete = (node: NodeProcess): boolean => existsSync(join(node.options.folder!, "concord-may-delete"));
@@ -88,7 +93,7 @@ test.serial("may-stop says no while changes are on one node only, although a pee
   const { nodes, proxies } = await createProcessCluster(t, { count: 2, proxied: true, timeout: 600, Node: InProcessNode });
   const node = nodes[0]!;
   await node.start();
-  t.like(await ask(node), { exitCode: 1, stdout: "no: no other node that is up has a copy of its data\n" });
+  t.like(await ask(node), { exitCode: 1, stdout: "no: no other node that is up has a copy of its data\n", stderr: `asking ${node.url}\n` });
   await nodes[1]!.start();
   await allUp(nodes);
   await putAll(node, pairs("key", 3));

@@ -71,7 +71,7 @@ test.serial("a spoke takes a backup, may stop and leaves, and its last hub warns
   await putAll(spokes[0]!, pairs("order", 100));
   await sameData(nodes, 100);
   t.like(await run(backup, spokes[1]!, join(await temporaryFolder(t), "backup")), { exitCode: 0 });
-  t.like(await run(mayStop, spokes[0]!, "--wait=60"), { exitCode: 0, stdout: "yes\n" });
+  t.like(await run(mayStop, spokes[0]!, "--wait=60"), { exitCode: 0, bytes: Buffer.from("yes\n") });
   t.regex((await run(mayStop, hubs[0]!, "--wait=60")).stderr, /warning: This node is the last hub of shop1, shop2, shop3\./);
   t.regex((await run(leave, hubs[0]!, "--dry-run")).stdout, /warning: This node is the last hub of/);
   await putAll(spokes[2]!, pairs("last", 10));

@@ -135,5 +135,7 @@ for (const [name, mode] of Object.entries(MODES))
     if (name !== "--agree") return;
     await nodes[0]!.end("SIGTERM");
     const refusal = "no: etcd needs 2 of its 3 members, and would have 1 without this node\n";
-    await waitFor("the refusal", async () => (await runCommand(mayStop, [`--node=${nodes[1]!.url}`])).stdout === refusal, { nodes });
+    await waitFor("the refusal", async () => (await runCommand(mayStop, [`--node=${nodes[1]!.url}`])).stdout.endsWith(`\n${refusal}`), {
+      nodes,
+    });
   });
