@@ -4,7 +4,7 @@ import { errorOfSplitWrite } from "../../core/routing/spread.ts";
 import { take } from "../../core/collections/view.ts";
 import { BINARY_KEYS } from "../../core/data/binary-keys.ts";
 import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
-import { ConcordError } from "../../core/errors.ts";
+import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
@@ -284,6 +284,8 @@ function expireCommand(name: string, time: string, unit: string): Command {
   };
 }
 
+const REFUSALS: readonly (ErrorCode | undefined)[] = ["disk-full", "invalid", "too-large"];
+
 /** An empty hash or set counts as absent. A write earlier in the pipeline may fill it, so a condition decides, and not this read. */
 async function expireWithoutOptions({ values }: CommandContext, key: string, ttlMs: number): Promise<Reply> {
   const stored = values.kv.get(key);
@@ -293,7 +295,9 @@ async function expireWithoutOptions({ values }: CommandContext, key: string, ttl
     const { changed } = await values.kv.write([{ ...expiring(key, ttlMs), condition }]);
     return Number(changed[0]);
   } catch (error) {
-    if (error instanceof ConcordError && error.code === "condition-failed") return 0;
+    const code = error instanceof ConcordError ? error.code : undefined;
+    // A key that is absent, or has an impossible name, needs no write.
+    if (code === "condition-failed" || (REFUSALS.includes(code) && values.unlessEmpty(key, values.kv.get(key)) === undefined)) return 0;
     throw error;
   }
 }

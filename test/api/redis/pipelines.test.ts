@@ -86,6 +86,17 @@ test("EXPIRE takes an empty object for absent, unless a write before it in the p
   t.deepEqual(await pipeline(send, ["HSET h f 1", "EXPIRE h 5000", "PERSIST h"]), [":1", ":1", ":1"]);
 });
 
+test("EXPIRE finds no key under an impossible name, and an absent one needs no disk space", async (t) => {
+  let isFull = false;
+  const node = await startTestNode(t, { storage: Object.assign(createMemoryStorage(), { hasSpace: () => !isFull }) });
+  const send = await connectLines(t, node.port);
+  const impossible = ["", "k".repeat(5_000)].flatMap((key) => [`EXPIRE ${key} 5`, `EXPIRE ${key} 0`]);
+  t.deepEqual(await pipeline(send, ["SET k 1", ...impossible]), ["+OK", ":0", ":0", ":0", ":0"]);
+  isFull = true;
+  t.is(await send("EXPIRE absent 5"), ":0");
+  t.regex(await send("EXPIRE k 5"), /^-MISCONF /);
+});
+
 test("a key that one pipeline creates and removes gives events, and aborts a transaction that watches it", async (t) => {
   const node = await startTestNode(t);
   const [send, watcher] = [await connectLines(t, node.port), await connectLines(t, node.port)];
