@@ -108,19 +108,24 @@ test("a key that one pipeline creates and removes gives events, and aborts a tra
   t.deepEqual(events, ["put", "put", "delete"]);
 });
 
-test("a burst of messages that is larger than a peer's queue reaches a subscriber there", async (t) => {
+// The subscribers share the nodes' event loop, so each reads one TCP window per iteration, and the kernel may keep that window at 93 kB.
+// A single one would then be disconnected as a slow reader. So the 50 MB go to ten channels, and nobody gets the 8 MiB that may be unread.
+test("a burst of messages that is larger than a peer's queue reaches the subscribers there, in order", async (t) => {
   const [here, there] = await startQuietPair(t);
-  const message = "m".repeat(50_000);
-  let bytes = 0;
-  const subscriber = connect(there.port, "127.0.0.1").on("data", (data) => (bytes += data.length));
-  t.teardown(() => subscriber.destroy());
-  subscriber.write("SUBSCRIBE c\r\n");
-  await until("it has subscribed", () => bytes > 0);
-  bytes = 0;
+  const subscribers = times(10, (n) => ({ channel: `c${n}`, socket: connect(there.port, "127.0.0.1"), received: "" }));
+  for (const one of subscribers) {
+    t.teardown(() => one.socket.destroy());
+    one.socket.setEncoding("latin1").on("data", (text: string) => (one.received += text));
+    one.socket.write(`SUBSCRIBE ${one.channel}\r\n`);
+  }
+  await until("all have subscribed", () => subscribers.every(({ received }) => received.endsWith(":1\r\n")));
+  const messages = times(100, (n) => `#${n}`.padEnd(50_000, "m"));
   const send = await connectResp(t, here.port);
-  await Promise.all(times(1_000, () => send("PUBLISH", "c", message)));
+  await Promise.all(messages.flatMap((message) => subscribers.map(({ channel }) => send("PUBLISH", channel, message))));
   t.false(here.lines.some((line) => line.includes("cannot keep up")));
-  await until("all have arrived", () => bytes > 1_000 * message.length);
+  await until("all have arrived", () => subscribers.every(({ received }) => received.length > messages.length * 50_000));
+  const numbers = times(messages.length, (n) => `#${n}`);
+  for (const { received } of subscribers) t.deepEqual(received.match(/#\d+/g), numbers);
 });
 
 test("a consumer that arrives together with a record does not take it from one that waits", async (t) => {
