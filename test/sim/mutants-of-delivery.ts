@@ -2,14 +2,16 @@
 import type { Mutant } from "./mutants-of-repair.ts";
 
 const FAN_OUT = "lib/runtime/fan-out.ts";
+const BATCHES = "lib/runtime/fan-out/batches.ts";
+const INBOX = "lib/runtime/fan-out/inbox.ts";
 const STREAM = "lib/api/http/exchange/event-stream.ts";
 const OUTPUT = "lib/api/redis/output.ts";
 
 export const DELIVERY_MUTANTS: readonly Mutant[] = [
-  ["the messages of several topics are not sorted", FAN_OUT, ".sort((a, b) => a.number - b.number)", ""],
-  ["waiting batches are written newest first", FAN_OUT, "this.#newer.reverse()", "this.#newer"],
+  ["the messages of several topics are not sorted", BATCHES, ".sort((a, b) => a.number - b.number)", ""],
+  ["waiting batches are written newest first", BATCHES, "this.#newer.reverse()", "this.#newer"],
   ["a full batch loses a message", FAN_OUT, "FAN_OUT.batchMessagesMax) distribute();", "FAN_OUT.batchMessagesMax) messages.pop();"],
-  ["an overflow cuts a message short", FAN_OUT, "this.#clear();\n    this.#sink", "this.#clear();\n    this.#rest = [];\n    this.#sink"],
+  ["an overflow cuts a message short", INBOX, "this.#sink.onOverflow(reason);", "this.#rest = [];\n    this.#sink.onOverflow(reason);"],
   ["a watcher goes on after an overflow", STREAM, "this.say(OVERRUN);\n    this.end();", ""],
   ["a new watcher gets earlier events again", STREAM, "distribute();\n      const reader", "const reader"],
   ["a heartbeat's id passes unsent events", STREAM, "distribute();\n      if (this.onEnd", "if (this.onEnd"],
