@@ -5,7 +5,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
   {
     plan: "slow-time-reply",
     name: "a reply that took seconds shifts a correct cluster time",
-    file: "lib/core/time/cluster-time.ts",
+    file: "lib/core/time/own-time.ts",
     find: "aheadMs - doubtfulMs",
     replace: "aheadMs",
   },

@@ -5,8 +5,8 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: "values expire by the local clock instead of the cluster time",
     file: "lib/core/time/cluster-time.ts",
-    find: "const ms = Math.floor(monotonicMs + this.#shiftMs);",
-    replace: "const ms = now.wallMs;",
+    find: "wallMs: this.#time.read(monotonicMs)",
+    replace: "wallMs: now.wallMs",
     faults: ["restart-clock", "clock-hour"],
   },
   {
@@ -59,9 +59,9 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "power cuts: a time that was just confirmed follows NTP only after ten minutes",
-    file: "lib/core/time/cluster-time.ts",
-    find: "sinceMs - this.#bornMs < NTP_MS",
-    replace: "sinceMs - this.#bornMs < -Infinity",
+    file: "lib/core/time/steady-clocks.ts",
+    find: "time.ageAt(sinceMs) < NTP_MS",
+    replace: "time.ageAt(sinceMs) < -Infinity",
   },
   {
     name: "power cuts: a new primary returns to its own clock",
