@@ -7,7 +7,7 @@ import { higherId, parseStreamId } from "../../../lib/core/collections/stream-re
 import { prefixEnd } from "../../../lib/core/data/layout.ts";
 import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
-import { createLateRecords } from "../../../lib/server/maintenance/late-records.ts";
+import { LateRecordHandover } from "../../../lib/server/maintenance/late-records.ts";
 import { CommandNodes } from "./command-nodes.ts";
 
 const CONSUMERS = ["ann", "bob"];
@@ -115,7 +115,7 @@ class Run {
 
   handOver(at: number): Promise<void> {
     const { kv } = this.nodes.nodes[at]!;
-    return createLateRecords({ kv, write: (operations) => new Keyspace(kv).write(operations, { client: THIS_PROCESS }) }).handOver();
+    return new LateRecordHandover({ kv, write: (operations) => new Keyspace(kv).write(operations, { client: THIS_PROCESS }) }).handOver();
   }
 
   async converge(): Promise<void> {
