@@ -66,9 +66,24 @@ test("unusual keys work in a body; control characters in a URL are rejected", as
   }
   const { json } = await send(url, "GET", "/store");
   t.deepEqual((json as { key: string }[]).map(({ key }) => key).sort(), [...odd].sort());
-  t.is(({} as { polluted?: unknown }).polluted, undefined);
   for (const key of odd) t.is((await send(url, "DELETE", "/store/key", { body: JSON.stringify({ key }) })).status, 200);
   t.is((await send(url, "GET", "/store")).text, "[]\n");
+});
+
+test("a key or a property named __proto__ changes no prototype", async (t) => {
+  // The node runs in this process. Code such as `byKey[key][name] = value` would give every object here the property.
+  const { url } = await startTestNode(t);
+  t.teardown(() => void Reflect.deleteProperty(Object.prototype, "polluted"));
+  for (const [key, value] of [
+    ["__proto__", '{"polluted":true}'],
+    ["constructor", '{"prototype":{"polluted":true}}'],
+    ["k", '{"__proto__":{"polluted":true}}'],
+  ]) {
+    t.is((await send(url, "POST", "/store", { body: `{"key":"${key}","value":${value}}` })).status, 200, key);
+    const { text } = await send(url, "GET", `/store/key?key=${key}`);
+    t.false("polluted" in {}, key);
+    t.true(text.includes(`"value":${value}`), text);
+  }
 });
 
 test("JSON may be 64 levels deep, without duplicate names or lone surrogates", async (t) => {
