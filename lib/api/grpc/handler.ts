@@ -1,10 +1,12 @@
 /**
- * The entry point for gRPC calls. It rejects calls during overload, and counts calls for metrics.
+ * The entry point for gRPC calls. It applies the limits on clients, and counts calls for metrics.
  *
  * The services and their library are loaded by the first call, so they add nothing to startup time.
  */
 import { GRPC_CODES, rejectGrpcCall, type GrpcHandler } from "../../net/listener/http2/calls.ts";
 import type { Http2Request, Http2Response } from "../../net/listener/http2/messages.ts";
+import type { Refuse } from "../../net/listener/capacity.ts";
+import { TurnQueue } from "../../runtime/turns.ts";
 import type { Calls, GrpcDeps } from "./deps.ts";
 
 export interface GrpcEndpoint {
@@ -28,6 +30,9 @@ const CODES = [
 
 /** Served even during overload. */
 const HEALTH_CHECK = "/grpc.health.v1.Health/Check";
+
+/** One poll can deliver a hundred calls from every connection. */
+const starts = new TurnQueue({ startsPromises: true });
 
 export function createGrpcEndpoint(deps: GrpcDeps): GrpcEndpoint {
   const counts: CallCount[] = [];
@@ -55,23 +60,28 @@ export function createGrpcEndpoint(deps: GrpcDeps): GrpcEndpoint {
     if (found.has(path)) return found.handle(path, incoming, outgoing);
     rejectGrpcCall(outgoing, GRPC_CODES.unimplemented, `unknown method ${JSON.stringify(path)}; use server reflection to list the methods`);
   };
+  const start = (incoming: Http2Request, outgoing: Http2Response, refuse?: Refuse): void => {
+    if (outgoing.closed) return;
+    if (refuse !== undefined) return rejectGrpcCall(outgoing, GRPC_CODES.unavailable, refuse());
+    if ((incoming.headers["grpc-encoding"] ?? "identity") !== "identity") {
+      outgoing.setHeader("grpc-accept-encoding", "identity");
+      return rejectGrpcCall(outgoing, GRPC_CODES.unimplemented, "compression is not supported: the only encoding is identity");
+    }
+    if (calls !== undefined) return dispatch(incoming, outgoing, calls);
+    load().then(
+      (loaded) => dispatch(incoming, outgoing, loaded),
+      (error: unknown) => {
+        deps.log.write("error", `gRPC cannot be served: ${String(error)}`);
+        rejectGrpcCall(outgoing, GRPC_CODES.unavailable, "internal error; see the node's log");
+      },
+    );
+  };
   return {
     counts,
-    handle(incoming, outgoing, refuse) {
+    handle(incoming, outgoing, admit) {
       outgoing.stream.once("close", () => count(pathOf(incoming), outgoing));
-      if (refuse !== undefined && pathOf(incoming) !== HEALTH_CHECK) return rejectGrpcCall(outgoing, GRPC_CODES.unavailable, refuse());
-      if ((incoming.headers["grpc-encoding"] ?? "identity") !== "identity") {
-        outgoing.setHeader("grpc-accept-encoding", "identity");
-        return rejectGrpcCall(outgoing, GRPC_CODES.unimplemented, "compression is not supported: the only encoding is identity");
-      }
-      if (calls !== undefined) return dispatch(incoming, outgoing, calls);
-      load().then(
-        (loaded) => dispatch(incoming, outgoing, loaded),
-        (error: unknown) => {
-          deps.log.write("error", `gRPC cannot be served: ${String(error)}`);
-          rejectGrpcCall(outgoing, GRPC_CODES.unavailable, "internal error; see the node's log");
-        },
-      );
+      if (pathOf(incoming) === HEALTH_CHECK) return start(incoming, outgoing);
+      void Promise.resolve(admit()).then((refuse) => starts.run(() => start(incoming, outgoing, refuse)));
     },
   };
 }

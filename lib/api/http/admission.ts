@@ -20,9 +20,11 @@ export function admit(match: RouteMatch): Middleware {
   const neverWaits = isUrgent && (match.route.who === "peer" || match.route.who === "anybody");
   const queue = isUrgent ? reports : requests;
   return async (c, next) => {
-    const { incoming, outgoing, refuse, port, isInProcess } = c.env;
+    const { incoming, outgoing, port, isInProcess } = c.env;
     const isForClients = !isUrgent && match.route?.who !== "peer" && port?.serves !== "peers";
-    if (refuse !== undefined && isForClients) {
+    const decision = isForClients ? c.env.admit?.() : undefined;
+    const refuse = decision instanceof Promise ? await decision : decision;
+    if (refuse !== undefined) {
       // Refused clients may retry at once. Answered ahead of the queue, they would keep it waiting for the backlog of connections to end.
       await new Promise<void>((resolve) => queue.run(resolve));
       return errorResponse(c, new HttpError(503, refuse(), { headers: { ...RETRY, ...CLOSE } }));

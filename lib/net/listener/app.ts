@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Requester } from "../../core/interface/requester.ts";
 import type { Envelope } from "../../core/wire/stream.ts";
-import type { Refuse } from "./capacity.ts";
+import type { Admit } from "./capacity.ts";
 import type { Pausable } from "./deadlines.ts";
 import type { Routed } from "./meter.ts";
 import type { Pipelined } from "./pipelining.ts";
@@ -16,8 +16,8 @@ export interface Bindings {
   readonly mount?: { readonly path: string; readonly url: string };
   /** The request comes from `node.fetch`, not from a socket. */
   readonly isInProcess?: boolean;
-  /** Set if the listener is over its limits. */
-  readonly refuse?: Refuse | undefined;
+  /** Applies the listener's limits. */
+  readonly admit?: Admit;
   /** Set for the request that opens a peer's lasting connection. Without a call, the connection is refused. */
   readonly acceptStream?: (handler: StreamHandler) => void;
   /** Set when peers and clients use separate ports. */

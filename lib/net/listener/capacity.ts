@@ -21,6 +21,9 @@ export interface SlotsView {
 /** Counts a refusal, and returns the reason for the client. */
 export type Refuse = () => string;
 
+/** Call once for a request that the limits apply to. Undefined lets it start. A promise makes it wait for the decision. */
+export type Admit = () => Refuse | undefined | Promise<Refuse | undefined>;
+
 /** The limit on one kind of client. */
 export class Slots {
   readonly max: number;

@@ -1,12 +1,11 @@
 /** Recognises gRPC calls among HTTP/2 requests, and rejects a call with a gRPC status and message. */
-import type { Refuse } from "../capacity.ts";
+import type { Admit } from "../capacity.ts";
 import type { Http2Request, Http2Response } from "./messages.ts";
 
 /** The gRPC status codes that are needed before the gRPC library is loaded. */
 export const GRPC_CODES = { deadlineExceeded: 4, tooLarge: 8, unimplemented: 12, unavailable: 14 } as const;
 
-/** `refuse` is set if the listener has too many connections or requests. */
-export type GrpcHandler = (incoming: Http2Request, outgoing: Http2Response, refuse: Refuse | undefined) => void;
+export type GrpcHandler = (incoming: Http2Request, outgoing: Http2Response, admit: Admit) => void;
 
 export function isGrpcCall({ headers }: Http2Request): boolean {
   return /^application\/grpc(?:\+(?:proto|json))?(?:;|$)/.test(headers["content-type"] ?? "");

@@ -17,6 +17,8 @@ import type { Meter, Routed, RouteMeter } from "../meter.ts";
 export class Http2Request extends Http2ServerRequest {
   /** Body bytes received so far. */
   bytesReceived = 0;
+  /** Called with the memory that each part of the body takes while nobody reads it. */
+  onBuffered: ((bytes: number) => void) | undefined = undefined;
 
   constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, options: ReadableOptions, rawHeaders: readonly string[]) {
     const { ":authority": authority } = headers;
@@ -34,8 +36,12 @@ export class Http2Request extends Http2ServerRequest {
   }
 
   override push(chunk: unknown, encoding?: BufferEncoding): boolean {
-    if (chunk instanceof Uint8Array) this.bytesReceived += chunk.length;
-    return super.push(chunk, encoding);
+    const bytes = chunk instanceof Uint8Array ? chunk.length : 0;
+    this.bytesReceived += bytes;
+    const hasRoom = super.push(chunk, encoding);
+    // Behind a full buffer, the stream fills its own and takes one more flow-control window, without telling us.
+    this.onBuffered?.(hasRoom || bytes === 0 ? bytes : bytes + this.readableHighWaterMark + constants.DEFAULT_SETTINGS_INITIAL_WINDOW_SIZE);
+    return hasRoom;
   }
 }
 

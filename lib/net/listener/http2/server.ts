@@ -6,10 +6,11 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { EXPIRED } from "../../../core/interface/requester.ts";
 import { isClientWrite } from "../../http/url.ts";
-import type { Refuse, Slots } from "../capacity.ts";
+import type { Admit, Refuse, Slots } from "../capacity.ts";
 import { TOOK_TOO_LONG, type Deadlines, type Wait, type Watched } from "../deadlines.ts";
 import type { OldRequests } from "../old-requests.ts";
 import { Http2Request, Http2Response } from "./messages.ts";
+import { WaitingRequests } from "./waiting.ts";
 
 export interface Http2Options {
   readonly deadlines: Deadlines;
@@ -21,8 +22,7 @@ export interface Http2Options {
   readonly requests: Slots;
   /** Defined if the connection arrived over the connection limit, which is still exceeded. */
   readonly refusalOf: (socket: Socket) => Refuse | undefined;
-  /** `refuse` is set if the listener has too many connections or requests. */
-  readonly onRequest: (incoming: Http2Request, outgoing: Http2Response, refuse: Refuse | undefined) => void;
+  readonly onRequest: (incoming: Http2Request, outgoing: Http2Response, admit: Admit) => void;
 }
 
 export interface Http2Server {
@@ -97,6 +97,8 @@ export function createHttp2(options: Http2Options): Http2Server {
   const { deadlines, oldRequests, headersBytesMax, requests, refusalOf, onRequest, refuse } = options;
   const sessions = new Map<Http2Session, Session>();
   const open = new Set<Http2Response>();
+  const waiting = new WaitingRequests(requests);
+  deadlines.watch(waiting);
   let isShuttingDown = false;
   const server = createServer({
     settings: { maxConcurrentStreams: STREAMS_MAX, enablePush: false },
@@ -119,16 +121,14 @@ export function createHttp2(options: Http2Options): Http2Server {
     outgoing.client = oldRequests.clientOf(session.socket, { isGone: () => outgoing.closed });
     open.add(outgoing);
     session.begun++;
-    requests.open++;
-    outgoing.stream.once("close", deadlines.watch(watchStream(incoming, outgoing, session, refuse))).once("close", () => {
+    outgoing.stream.once("close", deadlines.watch(watchStream(outgoing, session, waiting, refuse))).once("close", () => {
       open.delete(outgoing);
       session.ended++;
-      requests.open--;
     });
     if (incoming.headersBytes > headersBytesMax) {
       return refuse(incoming, outgoing, 431, `the URL and the headers are larger than ${headersBytesMax} bytes`);
     }
-    onRequest(incoming, outgoing, requests.open > requests.max ? requests.refuse : refusalOf(session.socket));
+    onRequest(incoming, outgoing, () => refusalOf(session.socket) ?? waiting.takeSlot(incoming));
   });
   return {
     take(first, socket) {
@@ -156,13 +156,13 @@ export function createHttp2(options: Http2Options): Http2Server {
   };
 }
 
-function watchStream(incoming: Http2Request, outgoing: Http2Response, session: Session, refuse: Http2Options["refuse"]): Watched {
-  const { stream } = outgoing;
+function watchStream(outgoing: Http2Response, session: Session, waiting: WaitingRequests, refuse: Http2Options["refuse"]): Watched {
+  const { stream, req: incoming } = outgoing;
   const own = session.follow(stream);
   return {
     wait() {
       if (stream.writableLength > 0) return { reason: "reader", progress: own.steps - stream.writableLength, mayPause: outgoing.mayPause };
-      if (outgoing.isStreamingCall) return { reason: "nothing", progress: 0 };
+      if (outgoing.isStreamingCall || waiting.has(incoming)) return { reason: "nothing", progress: 0 };
       if (stream.state.remoteClose === 0) return { reason: "body", progress: 0, bytes: incoming.bytesReceived };
       return { reason: outgoing.headersSent ? "nothing" : "handler", progress: 0, bytes: incoming.bytesReceived };
     },
