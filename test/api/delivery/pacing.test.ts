@@ -99,6 +99,34 @@ test.serial("beside many patterns, a burst from a peer or of key events takes tu
   t.regex(chunks.join(""), /first[^]*second/);
 });
 
+test.serial("a peer's frames are acknowledged as the node delivers them, so little piles up for a fast subscriber", async (t) => {
+  const { roundBytes } = FAN_OUT;
+  t.teardown(() => void Object.assign(FAN_OUT, { roundBytes }));
+  FAN_OUT.roundBytes = 0;
+  const channels = createChannels(() => undefined);
+  const { inbox } = subscribe(channels, "channel", "news");
+  t.teardown(() => inbox.close());
+  let most = 0;
+  for (let left = 30; left > 0; left--) {
+    await channels.deliverAll([publicationOf("news", "x".repeat(200_000))]);
+    // The next frame arrives in a later iteration of the event loop.
+    await nextIteration();
+    most = Math.max(most, inbox.bytes);
+  }
+  t.true(...compared(most, "<", 1_000_000));
+});
+
+test.serial("beside many patterns, a peer's frame is acknowledged only when all its messages have been matched", async (t) => {
+  const channels = createChannels(() => undefined);
+  const patterns = Array.from({ length: 200 }, (_, at) => subscribe(channels, "pattern", `*:${at}`));
+  const { chunks, inbox } = subscribe(channels, "channel", "a", true);
+  t.teardown(() => [inbox, ...patterns.map((one) => one.inbox)].forEach((one) => one.close()));
+  while (!isTurnOver());
+  await channels.deliverAll([publicationOf("a", "first"), publicationOf("a", "second")]);
+  distribute();
+  t.regex([...chunks, inbox.take()].join(""), /first[^]*second/);
+});
+
 longTest("a watcher whose heartbeat is late is not taken for stalled", async (t) => {
   const { heartbeatMs } = STREAM_LIMITS;
   t.teardown(() => void Object.assign(STREAM_LIMITS, { heartbeatMs }));
