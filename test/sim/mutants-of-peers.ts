@@ -25,6 +25,14 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     ring: true,
   },
   {
+    name: "a new node replaces the member that has answered at its address",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: "return isItsAddress ? peer : undefined;",
+    replace: "return peer;",
+    faults: ["wrong-address"],
+    ring: true,
+  },
+  {
     name: "a node confirms a write that was meant for another",
     file: "lib/cluster/replica/peer-pings.ts",
     find: "extras.to = member.id;",

@@ -49,7 +49,7 @@ for (const mode of [{}, { ring: true }, { primary: true }])
   longTestIf(Object.keys(mode).length > 0)(
     `wrong addresses remove no member, and the nodes converge: ${JSON.stringify(mode)}`,
     async (t) => {
-      const { failed } = await runSeeds({ from: 1, count: 4, limits: { ...mode, nodes: 3, operations: 20, faults: ["wrong-address"] } });
+      const { failed } = await runSeeds({ from: 1, count: 10, limits: { ...mode, nodes: 3, operations: 20, faults: ["wrong-address"] } });
       t.deepEqual(failed, []);
     },
   );

@@ -7,7 +7,7 @@ import type { Now, Random } from "../../core/ports.ts";
 import type { Extras } from "../../core/wire/extras.ts";
 import { isFromBackup, rowFromBackup, type BackedUpMember, type GossipMember, type Remembered } from "../../core/wire/member-gossip.ts";
 import type { Ping } from "../../core/wire/message.ts";
-import { isPolledRoute } from "../../core/peer-routes.ts";
+import { dialledAt, isBorrowed, isPolledRoute } from "../../core/peer-routes.ts";
 import { REFUSED } from "../../core/wire/transport.ts";
 import { Admission } from "../membership/admission.ts";
 import { ClusterIdentity } from "../membership/cluster-identity.ts";
@@ -197,7 +197,8 @@ export class MemberExchange implements GossipView {
 
   /** `from`: the address that was pinged. */
   onPong(from: string, pong: Ping, now: Now): GossipResult {
-    const pinged = this.#deps.membership.find(from);
+    // A borrowed route names its peer, so it cannot pass to another.
+    const pinged = isBorrowed(from) ? this.#deps.membership.find(from) : this.#expectedAt(from, pong);
     const id = pong.extras?.id ?? "";
     const result = this.#receive(pong, from, now);
     if (result.isForeign !== undefined || id === "") return result;
@@ -206,13 +207,30 @@ export class MemberExchange implements GossipView {
     return { ...result, outputs, isWrongNode: isOther && this.#memberList.isMember(pinged.id) };
   }
 
+  /**
+   * The peer that should have sent this pong. Say that A once answered at the address of a new node B, because a name was stale, and has
+   * been dialled there since. When B answers there, it has not taken A's place, and only gets its address back. But if `--peers` lists A
+   * by that address, B may be A's new machine.
+   */
+  #expectedAt(route: string, pong: Ping): Peer | undefined {
+    const peer = this.#deps.membership.find(route);
+    if (peer === undefined || pong.address !== dialledAt(route)) return peer;
+    const isItsAddress = this.#memberList.find(peer.id)?.addresses[0] === pong.address || (peer.listed && peer.address === route);
+    return isItsAddress ? peer : undefined;
+  }
+
   /** A member that has only moved will refute the mark. */
   #markReplaced(route: string, pong: Ping, now: Now): Output[] {
     const { membership, self } = this.#deps;
     const { id, instance } = idsOf(pong);
     const sinceMs = instance === self.instance ? -Infinity : (membership.findNode({ id, instance: "" })?.identifiedMs ?? Infinity);
     const there = membership.find(pong.address);
-    const answer = { ...pong, route, expected: membership.find(route)?.id, deadThere: there?.status === "dead" ? there.id : undefined };
+    const answer = {
+      ...pong,
+      route,
+      expected: this.#expectedAt(route, pong)?.id,
+      deadThere: there?.status === "dead" ? there.id : undefined,
+    };
     const outputs: Output[] = [];
     for (const row of this.#memberList.saved) {
       if (row.id === id || row.belongs !== "here") continue;

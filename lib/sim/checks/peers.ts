@@ -1,5 +1,5 @@
 /** Membership checks: each node knows every other machine exactly once, meets it promptly, and has a unique id. */
-import { addressOf } from "../../core/peer-routes.ts";
+import { addressOf, isBorrowed } from "../../core/peer-routes.ts";
 import { SHARED_ADDRESS } from "../generate/shops.ts";
 import type { Machine } from "../world/machine.ts";
 import { machineAt } from "../world/address-aliases.ts";
@@ -17,9 +17,11 @@ const FRAMES = 12;
  */
 function upAt({ running }: Machine, answered = false): string[] {
   const peers = running?.node.replica.membership.peers() ?? [];
+  // A borrowed route names its receiver. Until the next ping it may lead to another machine, which then confirms nothing.
+  const isNamed = (route: string): boolean => addressOf(route) === SHARED_ADDRESS || isBorrowed(route);
   return peers
     .filter(({ isUp, ping }) => isUp && !(answered && ping !== undefined))
-    .map(({ route, name }) => (addressOf(route) === SHARED_ADDRESS ? name : machineAt(addressOf(route))));
+    .map(({ route, name }) => (isNamed(route) ? name : machineAt(addressOf(route))));
 }
 
 /** Until the first fault, nodes must meet before the next ping round, whatever order they started in. */

@@ -67,6 +67,22 @@ test("a member that moves to the address of a dead one is used there, and does n
   t.deepEqual(statesIn(site.replica("a").members.remembered), ["b here", "c' here"]);
 });
 
+test("a new node gets its address back from a member that has answered there, and does not replace it", async (t) => {
+  const site = await DrivenSite.of(["a", "b"]);
+  site.names = { x: "b" };
+  await site.start("x", { peers: ["a"] });
+  await site.run(5);
+  const routes = (): string[] => Array.from(site.replica("a").membership.peers(), (peer) => [peer.name, ...peer.routes].join());
+  t.deepEqual(routes(), ["b,b,x"]);
+  // It cannot refute a wrong verdict.
+  site.kill("b");
+  site.names = {};
+  await site.run(30);
+  t.deepEqual(statesIn(site.replica("a").members.remembered), ["b here", "x here"]);
+  t.deepEqual(routes(), ["b,b", "x,x"]);
+  t.deepEqual(site.members("a"), ["b down", "x up"]);
+});
+
 const OTHERS: Record<string, DrivenNodeOptions> = { "a new node": { peers: ["a"] }, "a node of another cluster": { cluster: "other" } };
 
 for (const [what, options] of Object.entries(OTHERS))
