@@ -61,7 +61,10 @@ export class QuorumWatch {
   #whySearchFails(view: VotersView, hasQuorum: boolean, nowMs: number): string | undefined {
     const isLong = nowMs - this.#claimedMs >= 2 * this.#parts.options.failoverMs;
     if (hasQuorum) return isLong ? whyNoPrimary(view) : undefined;
-    return isLong || this.whyCutOff !== undefined || !isAnyAwaited(view.peers, nowMs) ? whyNoQuorum(view) : undefined;
+    // In a conversion this node may be the first with a list. The other voters take part when the next heartbeat has brought it to them.
+    const lacksList = (peer: ElectionPeer): boolean => peer.isReached(nowMs) && peer.voter !== undefined && peer.voter.list === undefined;
+    const isHelpExpected = isAnyAwaited(view.peers, nowMs) || (view.voters.isInEffect && view.peers.some(lacksList));
+    return isLong || this.whyCutOff !== undefined || !isHelpExpected ? whyNoQuorum(view) : undefined;
   }
 
   #viewOf(peers: readonly ElectionPeer[], nowMs: number): VotersView {
