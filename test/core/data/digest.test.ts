@@ -3,7 +3,16 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import test from "ava";
 import fc from "fast-check";
-import { contentHash, DEFAULT_DIGEST_KEY, Digest, DotHasher, dotHash, shortHash, storeHash } from "../../../lib/core/data/digest.ts";
+import {
+  contentHash,
+  DEFAULT_DIGEST_KEY,
+  Digest,
+  DotHasher,
+  dotHash,
+  shortHash,
+  storeHash,
+  sumWithDot,
+} from "../../../lib/core/data/digest.ts";
 import { holds } from "../../support/property.ts";
 import { everyOf, related } from "../../support/explained.ts";
 
@@ -138,14 +147,17 @@ test("dots: Chaskey-12's reference vector for twelve bytes, and sums of lanes th
   hasher.hash("\x00\x01\x02\x03\x04\x05\x06\x07", 0x0b0a_0908);
   t.deepEqual([...hasher.lanes], [0xc040258c, 0xf25392c0, 0x9f6b5dc0, 0x35c3d638]);
   const [lanes, strings] = [new Digest(), new Digest()];
+  let sum = lanes.toHash();
   for (let counter = 1; counter <= 300; counter++) {
     hasher.hash("incarna\xff", counter);
     if (counter % 3 === 0) lanes.subtractDot(hasher);
     else lanes.addDot(hasher);
+    sum = sumWithDot(sum, hasher, counter % 3 === 0 ? -1 : 1);
     if (counter % 3 === 0) strings.subtract(dotHash(key, "incarna\xff", counter));
     else strings.add(dotHash(key, "incarna\xff", counter));
   }
   t.is(lanes.toHash(), strings.toHash());
+  t.is(sum, strings.toHash());
 });
 
 test("short hashes have eight bytes and depend on key and content", (t) => {
