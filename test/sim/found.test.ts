@@ -351,3 +351,10 @@ for (const [seed, title] of [
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed, { primary: "voters" }))).failure, undefined);
   });
+
+for (const [seed, title] of [
+  [1_799_117_516_198, "a touched value may return if the node that ended it has handed its key over, and both holders lose their disks"],
+] as const)
+  longTest(title, async (t) => {
+    t.is((await simulate(generatePlan(seed, { ring: true }))).failure, undefined);
+  });

@@ -135,11 +135,15 @@ export class Touches {
     return (isDoubted ?? this.#world.losses.excuseFor(by.key, atMs, [by.node])) && "ending-forgotten";
   }
 
-  /** Why the client's node may never have received the copy. Other nodes can remove it only if they see the new value, or a push. */
+  /**
+   * Why the client's node may never have received the copy. Other nodes can remove it only if they see the new value, or a push, and
+   * their disks keep that.
+   */
   #whyUnheard({ by, atMs }: Ending, holders: readonly Machine[]): Excuse | undefined {
-    if (by.sibling === undefined ? this.#pushed.has(by) : by.sibling.expiresAtMs === 0) return undefined;
-    const isHolder =
-      holders.some(({ name }) => name === by.node) && this.#world.losses.excuseForMove(by.key, atMs, [by.node]) === undefined;
+    const isSeen = by.sibling === undefined ? this.#pushed.has(by) : by.sibling.expiresAtMs === 0;
+    const names = holders.map(({ name }) => name);
+    if (isSeen && this.#world.losses.excuseFor(by.key, atMs, names) === undefined) return undefined;
+    const isHolder = names.includes(by.node) && this.#world.losses.excuseForMove(by.key, atMs, [by.node]) === undefined;
     return isHolder ? undefined : "ending-forgotten";
   }
 
