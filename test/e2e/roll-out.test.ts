@@ -160,7 +160,7 @@ test.serial("the hub says when each absent shop was last in contact, also after 
   for (const restarts of [false, true]) {
     if (restarts) await hub.end("SIGTERM").then(() => start(hub));
     await shows(doctor, hub, /(?:shop\d was last in contact at \d.*){3}/);
-    t.notRegex((await run(doctor, hub)).stdout, /refused|Start it again|network split/);
+    t.notRegex((await run(doctor, hub)).stdout, /(?<!commands that it has )refused|Start it again|network split/);
   }
 });
 

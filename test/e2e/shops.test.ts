@@ -118,6 +118,10 @@ for (const count of [1, 2]) {
       for (const hub of hubs) await waitFor("three shops", () => hasThree(hub), { nodes: [hub, ...shops] });
       const advice = shops[0]!.lines.map((line) => /last ran as image.*concord forget (\w+)/.exec(line)?.[1]).find(Boolean);
       t.is(advice === undefined, isOlder);
+      // A spoke that has stopped counts as slow until the timeout, and cannot be forgotten yet.
+      const isImageDown = async () =>
+        (await hubs[0]!.client.status()).peers.some(({ name, status }) => name === "image" && status === "dead");
+      if (advice !== undefined) await waitFor("the image to be down", isImageDown, { nodes: hubs });
       if (advice !== undefined) t.like(await runCommand(forget, [advice, `--node=${hubs[0]!.url}`]), { exitCode: 0 });
       await createCarts(shops[0]!);
       await sameHash([...hubs, ...shops]);

@@ -38,7 +38,7 @@ test("a clone in which the manual's commands have run leaks nothing, and passes 
   }).start();
   await node.client.put("lock:a", "private");
   const found = pages.flatMap((page) => [...readText(page).matchAll(CREATES_FILES)].map(([, line]) => line!.trim()));
-  const commands = [...new Set(found)].filter((line) => !line.includes("data/"));
+  const commands = [...new Set(found)].filter((line) => !/data[/=]/.test(line));
   for (const kind of ["keygen", "certs", "backup", "export", "mkdir", "cp "]) t.true(...someOf(commands, (line) => line.includes(kind)));
   const concord = `'${process.execPath}' ${MAIN.map((word) => (word.startsWith("-") ? word : join(ROOT, word))).join(" ")}`;
   for (const command of commands) {

@@ -5,6 +5,7 @@ import test from "ava";
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import type { RingReport, RingStatus } from "../../lib/core/interface/ring-status.ts";
 import { fillCertificateFolder } from "../../lib/net/auth/certificate-folder.ts";
+import { membersMetIn } from "../../lib/server/members-file.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { startEtcd } from "../support/etcd.ts";
 import { freePorts } from "../support/ports.ts";
@@ -110,6 +111,7 @@ for (const [mode, flag] of Object.entries({ "the default mode": "", voters: "--v
     await settled([8001, 8002, 8003]);
     if (mode === "a ring") await scene.prepare("concord backup before.backup");
     else {
+      await waitFor("node3 to have saved its members", () => membersMetIn(scene.path("data/node3")).length >= 2);
       await scene.prepare("kill -9 $(cat data/node3/concord-pid)");
       await waitFor("a write without node3", async () => (await put(scene, "probe")).ok);
     }
