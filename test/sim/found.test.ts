@@ -321,6 +321,7 @@ longTest("a paused primary confirms no write whose second copy its successor has
 for (const [seed, title] of [
   [1_800_000_000_240, "the rest of an empty collection stays while the time is a guess"],
   [1_800_000_000_290, "an emptied node owes nothing to the source of its old folder"],
+  [1_799_117_526_771, "a key is not lost if its deletion was on its way to the disk when its record was damaged"],
   [1_810_000_000_225, "a sweep may take its time behind a short push queue"],
   [1_820_000_001_215, "a store may be copied if it is smaller than a sketch of the writes during its repair"],
   [1_840_000_000_086, "a new node owes nothing that its source had lost before"],
