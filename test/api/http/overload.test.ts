@@ -12,6 +12,7 @@ import type { Storage } from "../../../lib/core/ports.ts";
 import { createNode } from "../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send, sendRaw } from "../../support/http.ts";
+import { connectHttp2, readResponse } from "../../support/http2.ts";
 import { longTest } from "../../support/long.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connectResp } from "../redis/resp-client.ts";
@@ -58,6 +59,31 @@ test("writes waiting for a slow disk are limited in bytes, and the rest get 503 
   t.is(node.kv.status().keys, 16, "exactly the accepted writes are stored");
   t.is((await post()).status, 200);
   t.is((await send(node.url, "GET", "/status")).json.refused.requests.overloaded, 1);
+});
+
+test("uploads without a length count against the memory for bodies only once they are large", async (t) => {
+  const node = await startTestNode(t, { valueBytesMax: 8 * MIB });
+  const { open, request } = await connectHttp2(t, node.url);
+  const begin = (bytes: number) =>
+    Array.from({ length: 33 }, (_, n) => {
+      const stream = open("PUT", `/v1/kv/k${n}`);
+      stream.write(Buffer.alloc(bytes));
+      return { stream, response: readResponse(stream) };
+    });
+  const finish = async (uploads: ReturnType<typeof begin>): Promise<number> => {
+    for (const { stream } of uploads) stream.end();
+    return (await Promise.all(uploads.map(({ response }) => response))).filter(({ status }) => status === 200).length;
+  };
+  const small = begin(10);
+  // Requests start in order, so the node is now reading all uploads.
+  await request("GET", "/v1/kv/other");
+  t.is(await finish(small), 33);
+
+  // The 256 MiB hold 32 values of the largest size.
+  const large = begin(70_000);
+  const refused = await Promise.race(large.map(({ response }) => response));
+  t.deepEqual([refused.status, refused.headers["retry-after"]], [503, "1"]);
+  t.is(await finish(large), 32);
 });
 
 /** Resolves when the response begins to arrive, and leaves it unread. */

@@ -31,6 +31,8 @@ export interface BodyLimits {
   readonly bytesMax: number;
   /** Base timeout, from the call to the last byte. Each received byte extends it. */
   readonly timeMs: number;
+  /** Called with the size so far. An error ends the reading. */
+  readonly checkSize?: (bytes: number) => HttpError | undefined;
 }
 
 const BODY_TIME_MS = 10_000;
@@ -77,24 +79,25 @@ class Budget {
     bytesMax: number,
     read: (incoming: IncomingMessage, limits: BodyLimits) => Promise<T>,
   ): Promise<T> {
-    const bytes = largeBytesOf(incoming, bytesMax);
-    if (bytes > this.#bytesLeft)
-      throw new HttpError(503, "too many large requests at once; try again", { headers: { ...CLOSE, ...RETRY } });
-    this.#bytesLeft -= bytes;
+    const declared = Math.min(Number(incoming.headers["content-length"] ?? 0), bytesMax);
+    let reserved = 0;
+    // Many HTTP/2 clients declare no length. Such a body counts as the largest possible one, but only once it is no longer small.
+    const checkSize = (bytes: number): HttpError | undefined => {
+      if (bytes <= SMALL_BYTES || reserved > 0) return undefined;
+      if ((declared || bytesMax) > this.#bytesLeft)
+        return new HttpError(503, "too many large requests at once; try again", { headers: { ...CLOSE, ...RETRY } });
+      reserved = declared || bytesMax;
+      this.#bytesLeft -= reserved;
+      return undefined;
+    };
+    const refusal = checkSize(declared);
+    if (refusal !== undefined) throw refusal;
     try {
-      return await read(incoming, { bytesMax, timeMs: BODY_TIME_MS });
+      return await read(incoming, { bytesMax, timeMs: BODY_TIME_MS, checkSize });
     } finally {
-      this.#bytesLeft += bytes;
+      this.#bytesLeft += reserved;
     }
   }
-}
-
-/** Bytes to reserve; 0 for a small body. */
-function largeBytesOf({ headers }: IncomingMessage, bytesMax: number): number {
-  const declared = headers["content-length"];
-  const isChunked = declared === undefined && headers["transfer-encoding"] !== undefined;
-  const bytes = isChunked ? bytesMax : Math.min(Number(declared ?? 0), bytesMax);
-  return bytes <= SMALL_BYTES ? 0 : bytes;
 }
 
 export function hasBody({ headers }: IncomingMessage): boolean {
@@ -125,7 +128,7 @@ export async function readBodyBytes(incoming: IncomingMessage, limits: BodyLimit
   return bytes;
 }
 
-function readChunks(incoming: IncomingMessage, { bytesMax, timeMs }: BodyLimits, refusal?: HttpError): Promise<Uint8Array> {
+function readChunks(incoming: IncomingMessage, { bytesMax, timeMs, checkSize }: BodyLimits, refusal?: HttpError): Promise<Uint8Array> {
   const declared = Number(incoming.headers["content-length"] ?? 0);
   return new Promise((resolve, reject) => {
     let buffer: Uint8Array = new Uint8Array(0);
@@ -159,11 +162,13 @@ function readChunks(incoming: IncomingMessage, { bytesMax, timeMs }: BodyLimits,
       } else if (size > bytesMax) {
         startDiscarding(tooLarge(bytesMax));
       } else {
-        buffer = append(buffer, size - chunk.length, chunk, declared, bytesMax);
+        const error = checkSize?.(size);
+        if (error === undefined) buffer = append(buffer, size - chunk.length, chunk, declared, bytesMax);
+        else startDiscarding(error);
       }
     };
     const onEnd = (): void => {
-      if (rejection === undefined || rejection.status === 413) finish(rejection);
+      if (rejection === undefined || rejection.status === 413 || rejection.status === 503) finish(rejection);
       // The whole body has been discarded, so the connection can stay open.
       else finish(new HttpError(rejection.status, rejection.message));
     };
