@@ -53,7 +53,7 @@ test("waiting requests start in order, a cancelled one never, and a health check
 });
 
 for (const { bytes, tooMany, fitting } of [
-  { bytes: 10_000, tooMany: 90, fitting: 40 },
+  { bytes: 10_000, tooMany: 90, fitting: 25 },
   { bytes: 300_000, tooMany: 20, fitting: 3 },
 ]) {
   test.serial(`with bodies of ${bytes} bytes, requests beyond the memory for waiting are refused and never start`, async (t) => {

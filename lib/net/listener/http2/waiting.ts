@@ -7,11 +7,11 @@ import type { Refuse, Slots } from "../capacity.ts";
 import type { Wait, Watched } from "../deadlines.ts";
 import type { Http2Request } from "./messages.ts";
 
-/** The memory of a waiting request, besides its headers and its body. */
-const REQUEST_BYTES = 8 * 1024;
+/** The memory of a waiting request, besides its headers and its body. Node.js 24 keeps 16 kB of it in the heap. */
+const REQUEST_BYTES = 20 * 1024;
 
 /** The memory of all waiting requests. Only tests change it. */
-export const WAITING = { bytesMax: Math.min(1024 ** 3, getHeapStatistics().heap_size_limit / 2) };
+export const WAITING = { bytesMax: Math.min(2 * 1024 ** 3, getHeapStatistics().heap_size_limit / 2) };
 
 interface Waiter {
   bytes: number;
