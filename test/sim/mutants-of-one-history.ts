@@ -67,7 +67,13 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "voters.names.length === reached.filter(({ point }) => !point).length + Number(!own.point) && !voters",
   ],
   ["damage keeps the point", "a-damaged-primary-is-refilled", STORE, "this.history?.dropPoint();", ";"],
-  ["half a write becomes a point", "half-a-write-is-no-point", "lib/cluster/replica/write.ts", "pusher.position > start", "false"],
+  [
+    "half a write becomes a point",
+    "half-a-write-is-no-point",
+    "lib/cluster/replica/write.ts",
+    "(isOperationTorn || pusher.position > start)",
+    "false",
+  ],
   ["a voter counts without a point", "voters-without-points-are-merged", FLOW, "voters.counts && history.point === undefined", "false"],
   ["writes from outside are rewound", "writes-from-outside-are-kept", REWIND, "!theirs.covers(this.#store.context)", "false"],
   [

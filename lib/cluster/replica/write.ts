@@ -39,9 +39,13 @@ export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validate
   const changes: Applied[] = [];
   const outputs: Output[] = [];
   const start = pusher.position;
+  let counterBeforeOperation = store.counter;
   const reject = (error: ConcordError): Output[] => {
+    // Say that a DEL removes some entries of a collection, and then meets a damaged one. No push has those removals.
+    const isOperationTorn = store.counter !== counterBeforeOperation;
+    if (isOperationTorn) pusher.requireRepair();
     // Half a write must not become a point.
-    if (error instanceof DamagedRecordError && pusher.position > start) store.history?.dropPoint();
+    if (error instanceof DamagedRecordError && (isOperationTorn || pusher.position > start)) store.history?.dropPoint();
     return [...outputs, ...rejectClient(ticket, error, dots.length)];
   };
   try {
@@ -52,6 +56,7 @@ export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validate
           ? yield* applySingleOperation(store, operation, now.wallMs)
           : yield* applyOperation(store, operation, now.wallMs, validated[dots.length]);
       if (applied instanceof ConcordError) return reject(applied);
+      counterBeforeOperation = store.counter;
       dots.push(applied?.dots);
       if (applied === undefined) continue;
       if (local) pusher.requireRepair();
