@@ -322,6 +322,7 @@ for (const [seed, title] of [
   [1_800_000_000_240, "the rest of an empty collection stays while the time is a guess"],
   [1_800_000_000_290, "an emptied node owes nothing to the source of its old folder"],
   [1_799_117_526_771, "a key is not lost if its deletion was on its way to the disk when its record was damaged"],
+  [1_799_117_533_666, "no peer counts as a copy of a deletion that a damaged record has interrupted"],
   [1_810_000_000_225, "a sweep may take its time behind a short push queue"],
   [1_820_000_001_215, "a store may be copied if it is smaller than a sketch of the writes during its repair"],
   [1_840_000_000_086, "a new node owes nothing that its source had lost before"],
@@ -339,6 +340,7 @@ for (const [seed, title] of [
   });
 
 for (const [seed, title] of [
+  [1_799_117_507_319, "a voter keeps its writes if a merge has taken the other machine with its name for it"],
   [1_830_000_000_038, "a new voter that waits for its source is not filled when the history begins"],
   [1_830_000_000_057, "a handover may find no successor while a tiny push queue overflows"],
   [1_880_000_000_228, "on a slow link, the seat may be moving between two machines under one name"],

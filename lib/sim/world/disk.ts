@@ -93,6 +93,8 @@ export class Disk {
   damaged = false;
   /** Its node has left the cluster for good: what only this disk holds is lost. */
   isRetired = false;
+  /** How often it has been emptied. */
+  emptied = 0;
   /** The file that marks a node that has not been filled. */
   mark: FillingMark | undefined;
 
@@ -250,6 +252,7 @@ export class Disk {
   empty(): void {
     this.#replace(new Map());
     this.damage.hasLostHistory = false;
+    this.emptied++;
   }
 
   /** The disk is destroyed, or has left the cluster for good without proof. */

@@ -209,8 +209,10 @@ export class Faults {
   /** The voter cannot know that its extra writes were never acknowledged, so it keeps them. After the faults, the operator does as it asks. */
   #onHistoryLost(node: string): void {
     const world = this.#world;
+    const disk = world.disks.get(node)!;
+    const { emptied } = disk;
     world.events.at(Math.max(world.events.nowMs, world.plan.endMs) + 1, () => {
-      if (!world.disks.get(node)!.damage.hasLostHistory || !world.mayLoseData(node)) return;
+      if (disk.emptied !== emptied || !world.mayLoseData(node)) return;
       world.log(() => `the operator empties the folder of ${node}`);
       this.perform({ kind: "restart", atMs: world.events.nowMs, node, downMs: FAST_MS, disk: "empty" });
     });
