@@ -323,6 +323,8 @@ for (const [seed, title] of [
   [1_800_000_000_290, "an emptied node owes nothing to the source of its old folder"],
   [1_799_117_526_771, "a key is not lost if its deletion was on its way to the disk when its record was damaged"],
   [1_799_117_533_666, "no peer counts as a copy of a deletion that a damaged record has interrupted"],
+  [1_799_117_534_714, "a node that missed the first TTL of a whole hash does not take its expiry for a deletion"],
+  [1_799_117_535_262, "a node that missed the first TTL of a counter keeps a late extension"],
   [1_810_000_000_225, "a sweep may take its time behind a short push queue"],
   [1_820_000_001_215, "a store may be copied if it is smaller than a sketch of the writes during its repair"],
   [1_840_000_000_086, "a new node owes nothing that its source had lost before"],

@@ -275,7 +275,8 @@ export class Store {
     // One history has no concurrent writes to resolve, and a follower must not write.
     if (this.history?.isMerging === false) return outcome;
     // One new dot is the deletion's own. Any other may be a copy with a shorter TTL, which has expired.
-    if (after.length === 0 && unseen.length <= 1) this.touches.onDeleted(entry.key, before, nowMs + SKEW_MS);
+    if (after.length === 0 && unseen.length <= 1)
+      this.touches.onDeleted(entry.key, before, nowMs + SKEW_MS, unseen.length === 1 && namesOnly(entry.gone, before));
     return resolveTouches(outcome, touches, this, nowMs);
   }
 
@@ -504,6 +505,11 @@ export class Store {
     this.#touch();
     return record;
   }
+}
+
+/** Whether the dots are those of the values, and one more: that of their deletion. */
+function namesOnly(gone: readonly Dot[], values: Siblings): boolean {
+  return gone.length === values.length + 1 && values.every(({ dot }) => includesDot(gone, dot));
 }
 
 function expiredIn(before: Siblings, after: Siblings, nowMs: number): readonly Dot[] {

@@ -58,13 +58,17 @@ export class TouchState {
     this.#overwritten = new EndedValues(overlay, OVERWRITTEN, max);
   }
 
-  onDeleted(key: EntryKey, deleted: Siblings, nowMs: number): void {
+  /**
+   * `isCertain` is false if a peer has removed the values, and does not show why. Say that this node has a counter without a TTL, and
+   * is away while it gets one and expires. A third node may have extended it in time, so the removal must not count as a deletion.
+   */
+  onDeleted(key: EntryKey, deleted: Siblings, nowMs: number, isCertain = true): void {
     for (const value of deleted) {
       if (isExpired(value, nowMs)) continue;
       if (this.#quarantine.mayHaveLost(key)) this.onEndedDots([originalOf(value)], "deleted", nowMs);
       else if (hasHadTtl(value)) this.#deleted.add(key, value.stamp);
       // Without a record, a copy of a counter or a whole hash would merge with the key's next value. It must not evict a logout.
-      else if (policyOf(value) !== undefined) this.#overwritten.add(key, value.stamp);
+      else if (isCertain && policyOf(value) !== undefined) this.#overwritten.add(key, value.stamp);
     }
   }
 
