@@ -363,3 +363,7 @@ for (const [seed, title] of [
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed, { ring: true }))).failure, undefined);
   });
+
+longTest("a copy that two wiped nodes have filled may lack what a third offers later", async (t) => {
+  t.is((await simulate(generatePlan(1_799_119_045_373, { ring: "zones" }))).failure, undefined);
+});

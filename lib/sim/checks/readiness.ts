@@ -26,7 +26,7 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
   const claimsNothing = (): boolean =>
     completeness.causesOf("ready", "no").length > 0 && (ring !== undefined || completeness.causesOf("backup", "refused").length > 0);
   const { ledger, coverage } = world;
-  const earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
+  let earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
   const startedMs = world.events.nowMs;
   // The operator has told this process to serve what it has. A process that starts later must wait for the holders again.
   const isDeclaredLost = ({ key }: WriteRecord): boolean =>
@@ -37,6 +37,8 @@ export function watchReadiness(world: World, name: string, replica: Replica): Re
   let isFounder: boolean | undefined;
   const probe = (): void => {
     if (isChecked) return;
+    // Two wiped nodes may fill a copy from each other before a member of their first ring offers it. That copy may lag from then on.
+    earlier = earlier.filter((record) => !isFilled(world, name, record) || isOwed(world, replica, record, hadWaited));
     const peers = replica.membership.peers().filter(({ isUp, summary }) => isUp && summary !== undefined);
     // Of two founders, one that has no fewer values stays ready, also when the other has since copied them.
     if (peers.length > 0)
