@@ -3,9 +3,10 @@ import { readFileSync } from "node:fs";
 import { once } from "node:events";
 import { connect as connectHttp2Session, constants } from "node:http2";
 import { connect } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { Capacity } from "../../../lib/net/listener/capacity.ts";
+import { OldRequests } from "../../../lib/net/listener/old-requests.ts";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
 import { json, respond } from "../../../lib/api/http/exchange/response.ts";
 import { send, type TestRequestOptions } from "../../support/http.ts";
@@ -179,6 +180,24 @@ test("a shutdown finishes the requests in progress and sends GOAWAY", async (t) 
   t.is((await hanging).text, "done");
   await closed;
   await until("the connection has ended", () => session.destroyed);
+});
+
+test("requests that cross the GOAWAY of an expired connection are refused, and never start", async (t) => {
+  const oldRequests = new OldRequests();
+  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, oldRequests });
+  t.teardown(() => server.close(0));
+  const started: string[] = [];
+  server.serve(appResponding((c) => (started.push(c.req.path), respond(c, "done"))));
+  const { session, open, request: ask } = await connectHttp2(t, server.url);
+  await ask("GET", "/early");
+  await nextIteration();
+  const late = Array.from({ length: 20 }, () => open("GET", "/late").on("error", () => undefined));
+  // The client has now sent them, and the server reads them in the next iteration.
+  await nextIteration();
+  oldRequests.expireConnections();
+  await until("the connection has ended", () => session.destroyed);
+  t.deepEqual(new Set(late.map(({ rstCode }) => rstCode)), new Set([constants.NGHTTP2_REFUSED_STREAM]));
+  t.deepEqual(started, ["/early"]);
 });
 
 test("a shutdown does not wait for an idle connection", async (t) => {

@@ -58,6 +58,8 @@ class Session implements Watched {
   /** Requests that have begun and that have ended. */
   begun = 0;
   ended = 0;
+  /** The client has been told, or will be, that no further request runs. */
+  isClosing = false;
   readonly #session: Http2Session;
   /** The progress of each open stream, oldest first. */
   readonly #queue: { steps: number }[] = [];
@@ -87,9 +89,33 @@ class Session implements Watched {
   }
 
   expire(reason: Wait["reason"]): void {
-    if (reason === "request") this.#session.close();
+    if (reason === "request") this.close();
     else if (this.#pings++ > this.#pongs || this.#session.destroyed) this.#session.destroy();
     else this.#session.ping(() => this.#pongs++);
+  }
+
+  /** Two GOAWAY frames (RFC 9113, section 6.8), so that a request already in flight is still served. */
+  closeAfterResponse(): void {
+    if (this.#isEnding) return;
+    this.#session.goaway(constants.NGHTTP2_NO_ERROR, LAST_STREAM);
+    this.#session.ping(() => this.close());
+    // After a GOAWAY, Node stops reading a connection that has no open request, and so never sees the pong.
+    setTimeout(() => this.close(), ROUND_TRIP_MS_MAX).unref();
+  }
+
+  /**
+   * Node.js 24.16 uses freed memory, and may crash, if a request arrives after `session.close()` but before its GOAWAY has been sent.
+   * So the GOAWAY gets a whole iteration of the event loop first.
+   */
+  close(): void {
+    if (this.#isEnding) return;
+    this.isClosing = true;
+    this.#session.goaway();
+    setImmediate(() => setImmediate(() => this.#session.close()));
+  }
+
+  get #isEnding(): boolean {
+    return this.isClosing || this.#session.closed || this.#session.destroyed;
   }
 }
 
@@ -110,14 +136,15 @@ export function createHttp2(options: Http2Options): Http2Server {
       const watched = new Session(session, socket);
       sessions.set(session, watched);
       session.once("close", deadlines.watch(watched)).once("close", () => sessions.delete(session));
-      socket.on(EXPIRED, () => session.close());
-      if (isShuttingDown) closeAfterResponse(session);
+      socket.on(EXPIRED, () => watched.close());
+      if (isShuttingDown) watched.closeAfterResponse();
     });
     server.emit("connection", socket);
   };
   server.on("request", (incoming, outgoing) => {
     const session = sessions.get(incoming.stream.session!);
     if (session === undefined) return;
+    if (session.isClosing) return void setImmediate(() => incoming.stream.close(constants.NGHTTP2_REFUSED_STREAM));
     outgoing.client = oldRequests.clientOf(session.socket, { isGone: () => outgoing.closed });
     open.add(outgoing);
     session.begun++;
@@ -148,7 +175,7 @@ export function createHttp2(options: Http2Options): Http2Server {
     },
     beginShutdown() {
       isShuttingDown = true;
-      for (const session of sessions.keys()) closeAfterResponse(session);
+      for (const session of sessions.values()) session.closeAfterResponse();
     },
     cut(matches) {
       for (const { req, stream } of open) if (matches(req)) stream.close(constants.NGHTTP2_CANCEL);
@@ -172,13 +199,4 @@ function watchStream(outgoing: Http2Response, session: Session, waiting: Waiting
       else refuse(incoming, outgoing, isClientWrite(incoming.method, incoming.url) ? 504 : 503, TOOK_TOO_LONG);
     },
   };
-}
-
-/** Two GOAWAY frames (RFC 9113, section 6.8), so that a request already in flight is still served. */
-function closeAfterResponse(session: Http2Session): void {
-  if (session.closed || session.destroyed) return;
-  session.goaway(constants.NGHTTP2_NO_ERROR, LAST_STREAM);
-  session.ping(() => session.close());
-  // After a GOAWAY, Node stops reading a connection that has no open request, and so never sees the pong.
-  setTimeout(() => session.close(), ROUND_TRIP_MS_MAX).unref();
 }
