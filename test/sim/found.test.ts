@@ -367,3 +367,8 @@ for (const [seed, title] of [
 longTest("a copy that two wiped nodes have filled may lack what a third offers later", async (t) => {
   t.is((await simulate(generatePlan(1_799_119_045_373, { ring: "zones" }))).failure, undefined);
 });
+
+for (const seed of [1_799_119_056_810, 1_799_119_056_984])
+  longTest(`a follower may lack an earlier write that the primary's disk has lost: ${seed}`, async (t) => {
+    t.is((await simulate(generatePlan(seed, { primary: true }))).failure, undefined);
+  });

@@ -97,7 +97,9 @@ export class SecondCopies {
       if (!hasSecondCopy || leader.isAlone) return;
       this.#world.coverage.count("second-copy-checked");
       this.#world.shares.judges("no-second-copy", undefined);
-      if (!this.#machines.some((other) => other !== primary && this.#held(other, leader.claim.term, shown, beganMs - IN_FLIGHT_MS)))
+      // What the primary's disk has lost since an earlier reply, it cannot pass on to the follower that confirms this one.
+      const kept = shown.minus(shown.minus(node.replica.store.context));
+      if (!this.#machines.some((other) => other !== primary && this.#held(other, leader.claim.term, kept, beganMs - IN_FLIGHT_MS)))
         this.#world.fail("no-second-copy", `${primary.name} replies under term ${leader.claim.term} with what no follower holds`);
     };
   }
