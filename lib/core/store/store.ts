@@ -276,7 +276,12 @@ export class Store {
     if (this.history?.isMerging === false) return outcome;
     // One new dot is the deletion's own. Any other may be a copy with a shorter TTL, which has expired.
     if (after.length === 0 && unseen.length <= 1)
-      this.touches.onDeleted(entry.key, before, nowMs + SKEW_MS, unseen.length === 1 && namesOnly(entry.gone, before));
+      this.touches.onDeleted(
+        entry.key,
+        before,
+        nowMs + SKEW_MS,
+        unseen.length === 1 && areSame(entry.gone, [...dotsOf(before), ...unseen]),
+      );
     return resolveTouches(outcome, touches, this, nowMs);
   }
 
@@ -507,9 +512,8 @@ export class Store {
   }
 }
 
-/** Whether the dots are those of the values, and one more: that of their deletion. */
-function namesOnly(gone: readonly Dot[], values: Siblings): boolean {
-  return gone.length === values.length + 1 && values.every(({ dot }) => includesDot(gone, dot));
+function areSame(these: readonly Dot[], those: readonly Dot[]): boolean {
+  return these.every((dot) => includesDot(those, dot)) && those.every((dot) => includesDot(these, dot));
 }
 
 function expiredIn(before: Siblings, after: Siblings, nowMs: number): readonly Dot[] {
