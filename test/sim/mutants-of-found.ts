@@ -266,8 +266,8 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     plan: "damage-under-a-write",
     name: "the checks count a value as lost that was hit while it was replaced",
     file: "lib/sim/world/damage.ts",
-    find: "if (hasValue) this.replaced(",
-    replace: "if (false) this.replaced(",
+    find: "if (hasValue) this.replaced(entry);",
+    replace: "if (hasValue) return true;",
   },
   {
     plan: "touch-of-a-field",
