@@ -62,21 +62,28 @@ export class Inbox {
    */
   async finish(): Promise<void> {
     const startedMs = performance.now();
-    const isDone = (): boolean => performance.now() - Math.max(this.#calledMs, startedMs) > QUIET_MS && !this.hasTasks;
+    const isDone = (): boolean => performance.now() - Math.max(this.#calledMs, startedMs) > QUIET_MS && !this.#hasTasks;
     if (this.#calledMs === -Infinity) return;
     while (!isDone() && performance.now() - startedMs < FINISH_MS_MAX) await pause(QUIET_MS / 10);
   }
 
   /** Whether another node has a task here, or a result that it has not fetched. */
-  get hasTasks(): boolean {
+  get #hasTasks(): boolean {
     return [...this.#sessions.values()].some(({ isEmpty }) => !isEmpty);
   }
 
-  /** Stops while the port is still open, or a job that has just been popped for another node would never get there. */
-  async handBack(): Promise<void> {
+  /**
+   * Stops while the port is still open and writes still run, or a job that has just been popped for another node could neither get there
+   * nor be put back. Undefined if there is nothing to wait for.
+   */
+  handBack(): Promise<void> | undefined {
     this.stop();
+    return this.#hasTasks ? this.#untilNoTasks() : undefined;
+  }
+
+  async #untilNoTasks(): Promise<void> {
     const untilMs = performance.now() + HAND_BACK_MS_MAX;
-    while (this.hasTasks && performance.now() < untilMs) await pause(QUIET_MS / 10);
+    while (this.#hasTasks && performance.now() < untilMs) await pause(QUIET_MS / 10);
   }
 
   /** Refuses new calls, and ends watches and blocking commands so that they go on at another holder. */

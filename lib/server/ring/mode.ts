@@ -44,7 +44,7 @@ export function ringForwardingOf(deps: ForwardingDeps, lag: Lag | undefined, opt
     onEvent(event) {
       if (event.kind === "ring-routes") for (const part of [holder, servers, router]) part.onRoutes();
     },
-    retire: () => (inbox.hasTasks ? inbox.handBack() : undefined),
+    retire: () => inbox.handBack(),
     // Other nodes turn to other holders, and this node's own requests can still finish.
     drain() {
       inbox.stop();

@@ -5,6 +5,7 @@ import test, { type ExecutionContext } from "ava";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { NULL_ARRAY } from "../../../lib/api/commands/reply.ts";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
+import { ConcordError } from "../../../lib/core/errors.ts";
 import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { createDrivenNode, createHeldStorage, flushMicrotasks } from "../../support/driven-nodes.ts";
@@ -76,26 +77,41 @@ test("a client that has gone takes nothing, also with commands behind its pop", 
   if (!socket.closed) await once(socket, "close");
 });
 
-test("a pop whose client leaves during the commit is put back", async (t) => {
+/** Ends the wait of a pop of "a" and "b" during its commit. From then on, writes get the refusal. */
+async function abortDuringCommit(t: ExecutionContext, refusal?: ConcordError) {
   const storage = createHeldStorage();
   const node = createDrivenNode("a", { storage });
   await flushMicrotasks();
   while (storage.waiting > 0) await storage.release();
-  const runner = createCommandRunner({ kv: (await node).kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  const gone = new AbortController();
+  const { kv: open } = await node;
+  const apply: typeof open.apply = (...args) => (gone.signal.aborted && refusal ? Promise.reject(refusal) : open.apply(...args));
+  const kv = { ...open, apply };
+  const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   const pushed = runner.run("RPUSH", ["q", "a", "b", "c"], THIS_PROCESS);
   await flushMicrotasks();
   await storage.release();
   await pushed;
-  const gone = new AbortController();
   const args = "0 1 q LEFT COUNT 2".split(" ").map((word) => Buffer.from(word));
   const popped = COMMANDS.get("BLMPOP")!.run({ ...runner.store, client: { ...THIS_PROCESS, signal: gone.signal } }, args);
   await flushMicrotasks();
   t.is(storage.waiting, 1);
   gone.abort();
   await storage.stopHolding();
-  t.is(await popped, NULL_ARRAY);
-  t.is(((await runner.run("LRANGE", ["q", "0", "-1"], THIS_PROCESS)) as Buffer[]).join(), "a,b,c");
+  return { reply: await popped, left: ((await runner.run("LRANGE", ["q", "0", "-1"], THIS_PROCESS)) as Buffer[]).join() };
+}
+
+test("a pop whose client leaves during the commit is put back", async (t) => {
+  const { reply, left } = await abortDuringCommit(t);
+  t.is(reply, NULL_ARRAY);
+  t.is(left, "a,b,c");
 });
+
+for (const code of ["stopping", "elsewhere"] as const)
+  test(`a pop that cannot be put back still has its reply: ${code}`, async (t) => {
+    const { reply, left } = await abortDuringCommit(t, new ConcordError(code, "refused"));
+    t.deepEqual([(reply as Buffer[]).join(), left], ["q,a,b", "c"]);
+  });
 
 test("each element goes to exactly one of many clients, while pushes go on", async (t) => {
   const { port } = await startTestNode(t);
