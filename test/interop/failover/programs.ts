@@ -14,6 +14,7 @@ export type CommandLine = readonly [program: string, ...args: string[]];
 export function startProgram(t: Teardown, ledger: Ledger, [program, ...args]: CommandLine, env: NodeJS.ProcessEnv = {}): void {
   const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
   const closed = once(child, "close");
+  child.once("exit", (code) => ledger.note(`${args.join(" ")} has ended with code ${code}`));
   const onLine = (line: string): void => {
     const [, word, job] = /^(acknowledged|done) (\d+)$/.exec(line) ?? [];
     if (word === "acknowledged") ledger.acknowledged.push(Number(job));

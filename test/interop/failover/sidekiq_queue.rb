@@ -2,6 +2,8 @@
 require "sidekiq"
 
 $stdout.sync = true
+# The warnings would push every real error out of the log of a failed test.
+Redis.silence_deprecations = true if Redis.respond_to?(:silence_deprecations=)
 sentinels = ENV["SENTINELS"].split(",").map { |address| address.split(":").then { |host, port| {host: host, port: port.to_i} } }
 options = {url: "redis://#{ENV["MASTER"]}", sentinels: sentinels, role: :master}
 Sidekiq.configure_server { |config| config.redis = options }
@@ -22,7 +24,8 @@ if __FILE__ == $PROGRAM_NAME
   (0..).each do |job|
     Record.perform_async(job)
     puts "acknowledged #{job}"
-  rescue Redis::BaseError => error
+  # redis-rb 4.8 does not wrap every error of the socket, such as a reset while it connects to a node that is dying.
+  rescue Redis::BaseError, SystemCallError => error
     puts error.inspect
   ensure
     sleep 0.02
