@@ -121,6 +121,18 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     replace: replace!,
   })),
   {
+    name: "a node that missed a counter's first TTL takes its expiry for a deletion",
+    file: "lib/core/store/touches.ts",
+    find: "isCertain && ",
+    replace: "",
+  },
+  {
+    name: "peers count as copies of a deletion that damage has interrupted",
+    file: "lib/cluster/replica/write.ts",
+    find: "if (isOperationTorn) pusher.requireRepair();",
+    replace: "",
+  },
+  {
     name: "caches: a batch leaves its summaries unwritten",
     laws: true,
     file: "lib/core/collections/derived.ts",
