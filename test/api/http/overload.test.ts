@@ -63,7 +63,7 @@ test("writes waiting for a slow disk are limited in bytes, and the rest get 503 
 
 test("uploads without a length count against the memory for bodies only once they are large", async (t) => {
   const node = await startTestNode(t, { valueBytesMax: 8 * MIB });
-  const { open, request } = await connectHttp2(t, node.url);
+  const { open, request: ask } = await connectHttp2(t, node.url);
   const begin = (bytes: number) =>
     Array.from({ length: 33 }, (_, n) => {
       const stream = open("PUT", `/v1/kv/k${n}`);
@@ -76,7 +76,7 @@ test("uploads without a length count against the memory for bodies only once the
   };
   const small = begin(10);
   // Requests start in order, so the node is now reading all uploads.
-  await request("GET", "/v1/kv/other");
+  await ask("GET", "/v1/kv/other");
   t.is(await finish(small), 33);
 
   // The 256 MiB hold 32 values of the largest size.

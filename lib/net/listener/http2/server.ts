@@ -144,7 +144,11 @@ export function createHttp2(options: Http2Options): Http2Server {
   server.on("request", (incoming, outgoing) => {
     const session = sessions.get(incoming.stream.session!);
     if (session === undefined) return;
-    if (session.isClosing) return void setImmediate(() => incoming.stream.close(constants.NGHTTP2_REFUSED_STREAM));
+    if (session.isClosing) {
+      // A refusal in the middle of Node's read would cause the crash that `Session.close` avoids.
+      setImmediate(() => incoming.stream.close(constants.NGHTTP2_REFUSED_STREAM));
+      return;
+    }
     outgoing.client = oldRequests.clientOf(session.socket, { isGone: () => outgoing.closed });
     open.add(outgoing);
     session.begun++;
