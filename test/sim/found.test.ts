@@ -325,6 +325,8 @@ for (const [seed, title] of [
   [1_799_117_533_666, "no peer counts as a copy of a deletion that a damaged record has interrupted"],
   [1_799_117_534_714, "a node that missed the first TTL of a whole hash does not take its expiry for a deletion"],
   [1_799_117_535_262, "a node that missed the first TTL of a counter keeps a late extension"],
+  [1_799_123_678_714, "a new node may lack what the filled peer that it has copied gets only afterwards"],
+  [1_799_123_679_756, "a queued read from two nodes may be refused between one member's leaving and another's joining"],
   [1_810_000_000_225, "a sweep may take its time behind a short push queue"],
   [1_820_000_001_215, "a store may be copied if it is smaller than a sketch of the writes during its repair"],
   [1_840_000_000_086, "a new node owes nothing that its source had lost before"],

@@ -34,7 +34,7 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
   const records = ledger.records.filter(({ dot }) => filledAtStart.length > 0 && filledAtStart.every((other) => other.isLive(dot)));
   const isOpen = (debt: Debt | undefined): boolean => debt !== undefined && !world.moves.mayGo.has(debt.source);
   const isInContact = (id: string): boolean => replica.membership.peers().some((peer) => peer.id === id && peer.isUp);
-  /** What a filled peer lacked when this node was equal to it. That peer may get it a moment before the claim. */
+  /** What a filled peer lacked when this node began to copy it, or was equal to it. That peer may get it a moment before the claim. */
   const unowed = new Set<WriteRecord>();
   return {
     /** Call this before the node itself sees the event. */
@@ -42,6 +42,9 @@ export function watchFirstCopy(world: World, name: string, replica: Replica) {
       const equal = event.kind === "in-sync" && disk.mark !== undefined ? replica.membership.find(event.peer) : undefined;
       if (equal?.fillState?.isFilled === true && replica.store.count > 0)
         for (const record of records) if (!replica.store.context.has(record.dot)) unowed.add(record);
+      const copied = event.kind === "repair-started" && disk.mark !== undefined ? disks.get(machineAt(event.peer)) : undefined;
+      if (copied !== undefined && filledDisks().includes(copied))
+        for (const record of records) if (!copied.knows(record.dot)) unowed.add(record);
       if (event.kind !== "peer-up" || disk.mark === undefined || isOpen(debts.get(disk))) return;
       const { id, address, summary, fillState } = replica.membership.find(event.peer) ?? {};
       if (fillState === undefined || summary === undefined) return;

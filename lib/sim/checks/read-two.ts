@@ -3,6 +3,7 @@ import { ConcordError } from "../../core/errors.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Machine } from "../world/machine.ts";
 import { read, watchDamage } from "./reading.ts";
+import { quorumMax, watchQuorum } from "./quorum.ts";
 import type { World } from "../world/world.ts";
 
 const EXPECTED: ReadonlySet<string> = new Set(["too-few-copies", "storage-failed", "disk-full", "stopping", "elsewhere"]);
@@ -18,8 +19,9 @@ export function readTwo(world: World, machines: readonly Machine[], here: Machin
   const held = others.map(({ disk }) => records.filter(({ dot }) => disk.isLive(dot)));
   const lacked = held.some((list) => list.some(({ dot }) => !here.disk.isLive(dot)));
   // A node rejects a read from more nodes than it knows. With one history, the primary answers alone.
-  const requested = Math.min(world.plan.primary?.voters !== undefined ? 1 : copies, here.quorumMax);
-  running.kv.refresh(key, { copies: Math.min(copies, here.quorumMax) }).then(
+  const requested = Math.min(world.plan.primary?.voters !== undefined ? 1 : copies, quorumMax(here));
+  const lowestQuorum = watchQuorum(here);
+  running.kv.refresh(key, { copies: Math.min(copies, quorumMax(here)) }).then(
     (answered) => {
       if (answered < requested) return world.fail("too-few-read", `${here.name} read ${answered} nodes of ${requested}`);
       if (here.running !== running) return;
@@ -36,7 +38,7 @@ export function readTwo(world: World, machines: readonly Machine[], here: Machin
       world.log(() => `the read of ${key} at ${here.name} is rejected: ${String(error)}`);
       const code = error instanceof ConcordError ? error.code : "unknown";
       // A member was forgotten or left, or the table changed, while the request was queued.
-      const areTooFew = code === "invalid" && (requested > here.quorumMax || world.plan.ring !== undefined);
+      const areTooFew = code === "invalid" && (requested > lowestQuorum() || world.plan.ring !== undefined);
       if (EXPECTED.has(code) || areTooFew || (code === "damaged" && mayBeDamaged())) world.coverage.count("read-two-refused");
       else world.fail("needless-refusal", `${here.name} rejected a read of ${key}: ${String(error)}`);
     },

@@ -15,8 +15,15 @@ import { read, seenIn, watchDamage, type Reading } from "../checks/reading.ts";
 import type { WriteRecord } from "../checks/ledger.ts";
 import type { Submitted } from "../checks/store-observer.ts";
 import { partsOf, type Seen } from "../checks/merging.ts";
+import { quorumMax, watchQuorum } from "../checks/quorum.ts";
 import type { World } from "./world.ts";
 import { SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
+
+/** What may have justified a refusal while the request was queued. */
+interface Causes {
+  readonly mayBeDamaged: boolean;
+  readonly areTooFew: boolean;
+}
 
 export class Clients {
   readonly #world: World;
@@ -88,16 +95,20 @@ export class Clients {
     running.view.submit(submitted);
     this.#world.hasPromisesToRun = true;
     // A node rejects a request for more copies than it has members.
-    const copies = Math.min(operation.copies, machine.quorumMax);
+    const copies = Math.min(operation.copies, quorumMax(machine));
     const keys = submitted.map(({ key }) => key);
     const mayBeDamaged = watchDamage(this.#world, machine, keys);
+    const lowestQuorum = watchQuorum(machine);
     const term = running.node.primary?.current?.term ?? 0;
     running.kv.write(operations, { copies }).then(
       (receipt) => {
         this.#onReceipt({ ...operation, copies }, machine, submitted, receipt);
         this.#acknowledge(operation, machine, running.node.primary, term, this.#lacksCopies(submitted, receipt));
       },
-      (error: unknown) => this.#onError({ ...operation, copies }, machine, submitted, mayBeDamaged(), error),
+      (error: unknown) => {
+        const causes = { mayBeDamaged: mayBeDamaged(), areTooFew: copies > lowestQuorum() };
+        this.#onError({ ...operation, copies }, submitted, machine.name, causes, error);
+      },
     );
     this.#count(operation);
   }
@@ -179,14 +190,14 @@ export class Clients {
     return disk.knows(dot) ? sibling === undefined || disk.isLive(dot) : disk.hasKnown(dot);
   }
 
-  #onError(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], mayBeDamaged: boolean, error: unknown): void {
+  #onError(operation: PlannedOperation, submitted: readonly Submitted[], node: string, causes: Causes, error: unknown): void {
     this.#world.log(() => `client #${operation.id} is rejected: ${String(error)}`);
     const code = error instanceof ConcordError ? error.code : "unknown";
     if (code === "too-few-copies") return this.#world.coverage.count("too-few-copies");
     if (code === "storage-failed" || code === "disk-full" || code === "stopping") return this.#world.coverage.count("refused-storage");
     if (code === "condition-failed" && submitted.some(({ demand }) => demand !== undefined))
       return this.#world.coverage.count("demand-refused");
-    if (code === "damaged" && mayBeDamaged) return this.#world.coverage.count("refused-damaged");
+    if (code === "damaged" && causes.mayBeDamaged) return this.#world.coverage.count("refused-damaged");
     const isRing = this.#world.plan.ring !== undefined;
     // The route was outdated, or the table has changed while the request was queued.
     if (isRing && (code === "elsewhere" || (code === "invalid" && operation.copies > 1))) return this.#world.coverage.count("elsewhere");
@@ -194,8 +205,8 @@ export class Clients {
     // A key that accumulates siblings through stale tokens may reach its limit.
     if (code === "too-large" && submitted.some(({ key }) => this.#writesOf(key) >= SIBLINGS_WRITE_MAX)) return;
     // The other node may just have left or been forgotten.
-    if (code === "invalid" && operation.copies > machine.quorumMax) return;
-    this.#world.fail("needless-refusal", `${machine.name} rejected #${operation.id}: ${String(error)}`);
+    if (code === "invalid" && causes.areTooFew) return;
+    this.#world.fail("needless-refusal", `${node} rejected #${operation.id}: ${String(error)}`);
   }
 
   #writesOf(key: EntryKey): number {

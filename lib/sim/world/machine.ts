@@ -75,6 +75,8 @@ export class Machine implements Receiver {
   voterRecord: VoterRecord | undefined;
   /** Every peer that has ever responded, as this node's id at the time followed by the peer's id. */
   readonly met = new Set<string>();
+  /** How many members this node has seen go. */
+  departures = 0;
   readonly #world: World;
   readonly #network: Network;
   readonly #planned: PlannedNode;
@@ -149,12 +151,6 @@ export class Machine implements Receiver {
   /** The only store of an unpartitioned node. */
   get store(): Store | undefined {
     return this.stores[0];
-  }
-
-  /** The most copies that a read or a write may request here. */
-  get quorumMax(): number {
-    const replica = this.#running?.node.replica;
-    return replica === undefined ? 0 : (ringOf(replica)?.table?.holders[0]!.length ?? 1 + replica.membership.peers().length);
   }
 
   serves(key: string): boolean {
@@ -505,6 +501,7 @@ export class Machine implements Receiver {
           this.#world.ids.get(name)!.add(replica.self.id);
           if (event.kind === "id-renewed" && this.isLeaving) this.mayGo(event.id);
           if (event.kind === "members-changed") this.#remember(replica);
+          if (event.kind === "peer-gone") this.departures++;
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           traceEvent(this.#world, this, view, event);
           this.#world.onEvent?.(name, event);
