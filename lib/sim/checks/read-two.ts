@@ -3,7 +3,7 @@ import { ConcordError } from "../../core/errors.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Machine } from "../world/machine.ts";
 import { read, watchDamage } from "./reading.ts";
-import { quorumMax, watchQuorum } from "./quorum.ts";
+import { quorumMax, watchQuorum } from "../world/quorum.ts";
 import type { World } from "../world/world.ts";
 
 const EXPECTED: ReadonlySet<string> = new Set(["too-few-copies", "storage-failed", "disk-full", "stopping", "elsewhere"]);

@@ -15,7 +15,7 @@ import { read, seenIn, watchDamage, type Reading } from "../checks/reading.ts";
 import type { WriteRecord } from "../checks/ledger.ts";
 import type { Submitted } from "../checks/store-observer.ts";
 import { partsOf, type Seen } from "../checks/merging.ts";
-import { quorumMax, watchQuorum } from "../checks/quorum.ts";
+import { quorumMax, watchQuorum } from "./quorum.ts";
 import type { World } from "./world.ts";
 import { SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
 

@@ -1,6 +1,6 @@
 /** How many copies a read or a write may request. A node refuses more. */
 import { ringOf } from "../../cluster/ring/ring.ts";
-import type { Machine } from "../world/machine.ts";
+import type { Machine } from "./machine.ts";
 
 export function quorumMax({ running }: Machine): number {
   const replica = running?.node.replica;
