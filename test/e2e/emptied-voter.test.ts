@@ -43,5 +43,7 @@ test.serial("an emptied voter catches up by itself, although it has met a write 
   await Promise.all(majority.map((node) => node.start()));
   await allCount(nodes);
   t.deepEqual(Object.keys(await sameData(nodes, 1)), ["confirmed"]);
+  // Doctor reports the comparison of the last ping, which may be older than the repair.
+  await waitFor("the next comparison", async () => (await emptied.status())?.peers.every(({ inSync }) => inSync), { nodes });
   t.regex((await runCommand(doctor, [`--node=${emptied.url}`])).stdout, /No problems found/);
 });

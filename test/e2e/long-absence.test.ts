@@ -1,5 +1,5 @@
 /** Real nodes return after hours or weeks. Nothing whose TTL was extended meanwhile is lost, and nothing that expired or was deleted returns. */
-import { rm } from "node:fs/promises";
+import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import test, { type ExecutionContext } from "ava";
@@ -8,6 +8,8 @@ import { backup } from "../../cmd/commands/backup.ts";
 import { doctor } from "../../cmd/commands/doctor.ts";
 import { forget, leave } from "../../cmd/commands/members.ts";
 import { restore } from "../../cmd/commands/restore.ts";
+import { decodeSavedTime, TRUST } from "../../lib/core/time/time-report.ts";
+import { TIME_FILE } from "../../lib/server/node-time.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { NINTH, releasedProgram } from "../released/releases.ts";
 import { send } from "../support/http.ts";
@@ -89,6 +91,13 @@ function untilHeld(node: NodeProcess): Promise<unknown> {
   return waitFor(`${node.name} to hold its expired collections`, isHeld, { nodes: [node] });
 }
 
+/** A node saves a confirmed time at its next tick. If it stops earlier, it returns with a guess, and does not sweep while it is alone. */
+function untilTimeIsSaved(node: NodeProcess): Promise<unknown> {
+  const read = () => readFile(join(node.options.folder!, TIME_FILE), "utf8").catch(() => "");
+  const isSaved = async () => decodeSavedTime(await read())?.told.trust === TRUST.sure;
+  return waitFor(`${node.name} to save a confirmed time`, isSaved, { nodes: [node] });
+}
+
 async function startCluster(t: ExecutionContext, options: ClusterOptions) {
   const { preload, leap } = await createLeapingClocks(t);
   const cluster = await startProcessCluster(t, { program: [preload, ...MAIN], ...options });
@@ -116,6 +125,7 @@ for (const [mode, flags] of Object.entries(MODES))
       const others = nodes.filter((node) => node !== stale);
       await create(stale);
       await sameHash(nodes);
+      if (startsFirst && !hasPrimary) await untilTimeIsSaved(stale);
       await stale.end("SIGTERM");
       if (hasPrimary) await primaryOf(others);
       await extend(others[0]!);
