@@ -1,4 +1,5 @@
 /** Real nodes return after hours or weeks. Nothing whose TTL was extended meanwhile is lost, and nothing that expired or was deleted returns. */
+import { EventEmitter } from "node:events";
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
@@ -169,24 +170,30 @@ test.serial("yesterday's backup joins the live cluster", async (t) => {
   await expectIntact(t, nodes);
 });
 
-test.serial("a write that wakes a paused node keeps the fields of a hash that has expired only there", async (t) => {
-  const { nodes, leap } = await startCluster(t, { count: 2 });
-  const [awake, paused] = nodes as [NodeProcess, NodeProcess];
-  await create(awake);
-  await sameHash(nodes);
-  const redis = new Redis({ port: paused.port, host: "127.0.0.1", retryStrategy: null });
-  t.teardown(() => redis.disconnect());
-  await redis.ping();
-  process.kill(paused.pid, "SIGSTOP");
-  await allDown([awake]);
-  await extend(awake);
-  await leap(3 * HOUR_MS);
-  const written = redis.hset("hash:extended:1", "c", "3");
-  process.kill(paused.pid, "SIGCONT");
-  await written;
-  await sameHash(nodes);
-  t.deepEqual(await runAt(awake, [["HLEN", "hash:extended:1"]]), [3]);
-});
+for (const moment of ["between two pings", "with a ping in flight"])
+  test.serial(`a write that wakes a node, paused ${moment}, keeps the fields of a hash that has expired only there`, async (t) => {
+    const traffic = new EventEmitter();
+    const tapOf = (at: number) => () => (_chunk: Buffer, direction: string) => traffic.emit(`${direction} ${at}`);
+    const { nodes, leap } = await startCluster(t, { count: 2, proxied: tapOf });
+    const [awake, paused] = nodes as [NodeProcess, NodeProcess];
+    await create(awake);
+    await sameHash(nodes);
+    const redis = new Redis({ port: paused.port, host: "127.0.0.1", retryStrategy: null });
+    t.teardown(() => redis.disconnect());
+    await redis.ping();
+    const pause = () => process.kill(paused.pid, "SIGSTOP");
+    // An idle node sends only pings, and the listener runs before the proxy forwards one.
+    if (moment === "with a ping in flight") await new Promise((resolve) => traffic.once("up 0", () => resolve(pause())));
+    else pause();
+    await allDown([awake]);
+    await extend(awake);
+    await leap(3 * HOUR_MS);
+    const written = redis.hset("hash:extended:1", "c", "3");
+    process.kill(paused.pid, "SIGCONT");
+    await written;
+    await sameHash(nodes);
+    t.deepEqual(await runAt(awake, [["HLEN", "hash:extended:1"]]), [3]);
+  });
 
 test.serial("a node that returns forty days after another has left does not make that a member again", async (t) => {
   const { nodes, leap } = await startCluster(t, { count: 3 });

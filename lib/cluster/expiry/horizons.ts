@@ -2,15 +2,13 @@
  * A peer's horizon is a time at which it held nothing that this copy has not seen: that of a ping with an equal summary, or of the last
  * ping before a complete repair. Horizons are kept only in memory, because a saved one could outlive the data that it vouches for.
  */
+import { PAUSED_AFTER_MS } from "../../core/data/ticks.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Contacts } from "../membership/contacts.ts";
 import type { Peer } from "../membership/peer.ts";
 
 /** The nodes' times agree to about a second. */
 export const TIME_ERROR_MS = 2_000;
-
-/** Ticks come every second. */
-const PAUSED_AFTER_MS = 5_000;
 
 export class Horizons {
   readonly #contacts: Contacts;

@@ -204,6 +204,11 @@ export class FailureDetector {
     if (this.#pingSentMs !== undefined) this.#pingSentMs = monotonicMs;
   }
 
+  /** This process has not run for `pausedMs`, so it could not have read a reply. */
+  onPause(pausedMs: number, monotonicMs: number): void {
+    if (this.#pingSentMs !== undefined) this.#pingSentMs = Math.min(monotonicMs, this.#pingSentMs + pausedMs);
+  }
+
   /** Marks the peer dead immediately, because it refused the connection. */
   onRefused(): void {
     this.#pingSentMs = undefined;

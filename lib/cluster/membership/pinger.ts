@@ -7,6 +7,7 @@
  *
  * When a peer that is marked down pings this node, it is pinged back immediately, so it is noticed before the next round.
  */
+import { HALF_A_TICK_MS, PAUSED_AFTER_MS } from "../../core/data/ticks.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { sameSummary, type Message, type Ping, type Summary } from "../../core/wire/message.ts";
@@ -54,6 +55,7 @@ export class Pinger {
   readonly #gossip: GossipView | undefined;
   readonly #pings: PingSender;
   readonly #statuses: StatusReports;
+  #tickedMs: number | undefined;
 
   constructor(
     self: Self,
@@ -76,7 +78,7 @@ export class Pinger {
   }
 
   onTick(summary: () => Summary, now: Now): Output[] {
-    const outputs: Output[] = [];
+    const outputs = this.#discountPause(summary, now);
     for (const peer of this.#membership.peers()) {
       const isPinged = this.#gossip?.isPinged(peer.id) !== false;
       if (!isPinged) peer.detector.onGossip(this.#gossip?.isUp(peer.id, now));
@@ -212,6 +214,21 @@ export class Pinger {
     const outputs = this.#statuses.update(peer, peer.whyDown, now);
     if (peer.needsAnotherPing) outputs.push(this.#pings.send(peer, mine(), now));
     return [...outputs, ...this.discovery.learn(mine, now)];
+  }
+
+  /**
+   * A pause of this node is not its peers' silence. Say that it is frozen for an hour just after a ping. On waking, the tick runs before the
+   * pong is read. If the peer then counted as down, a waiting write would not ask it for an extended TTL (../node/extension-fetch.ts).
+   */
+  #discountPause(summary: () => Summary, now: Now): Output[] {
+    const gapMs = now.monotonicMs - (this.#tickedMs ?? now.monotonicMs);
+    this.#tickedMs = now.monotonicMs;
+    if (gapMs <= PAUSED_AFTER_MS) return [];
+    const waited = this.#membership.peers().filter(({ isUp, ping }) => isUp && ping !== undefined);
+    // A little still counts, so that a node whose ticks are all late finds a dead peer in the end.
+    for (const { detector } of waited) detector.onPause(gapMs - HALF_A_TICK_MS, now.monotonicMs);
+    // The old ping's age would make this node switch to another address of the peer.
+    return waited.map((peer) => this.#pings.send(peer, summary(), now));
   }
 
   #recordPong(peer: Peer, sentMs: number, now: Now): void {

@@ -380,3 +380,22 @@ test("a new node at a member's fallback address is pinged, although a ping to th
   t.deepEqual(bench.tick(PING_MS), ["ping b"]);
   t.deepEqual(bench.ping("c", PING_MS + 1), ["pong", "ping c"]);
 });
+
+test("a pause of this node is not its peer's silence, and changes no address", (t) => {
+  const bench = createBench("b");
+  bench.tick(0);
+  bench.pong("b", 1);
+  bench.membership.addRoute(bench.membership.find("b")!, "c");
+  t.deepEqual(bench.tick(PING_MS), ["ping b"]);
+  t.deepEqual(bench.tick(3_600_000), ["ping b"]);
+  t.is(bench.membership.find("b")!.status, "alive");
+  t.true(bench.tick(3_600_000 + TICK_MS).includes("peer-down b"), "the rest of the timeout has passed");
+});
+
+test("a node whose ticks are all late still finds a silent peer", (t) => {
+  const bench = createBench("b");
+  bench.tick(0);
+  bench.pong("b", 1);
+  const downs = [1, 2, 3, 4].map((minute) => bench.tick(minute * 60_000).includes("peer-down b"));
+  t.deepEqual(downs, [false, false, false, true]);
+});
