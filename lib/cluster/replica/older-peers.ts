@@ -61,7 +61,7 @@ export class OlderPeers {
     return lacked?.why;
   }
 
-  /** A node may request its first repair before it has answered a ping, so that request announces what it knows itself. */
+  /** A node may request a repair or a key before it has answered a ping, so those requests announce what it knows. */
   blocks({ kind, extras }: Message): boolean {
     if (!DATA_REQUESTS.has(kind)) return false;
     const own = this.#own();

@@ -78,7 +78,9 @@ export class PeerPings {
       const { hasVoters, keepsHistory } = this.#deps.voterExtras() ?? {};
       const extras = { ...output.message.extras, id };
       if (member !== undefined && member.id !== "") extras.to = member.id;
-      if (output.message.kind === "repair-request") extras.storesStreams = extras.storesGroups = true;
+      // A node forgets what a dormant peer can store, and would ignore its requests until the next ping (older-peers.ts).
+      if (output.message.kind === "repair-request" || output.message.kind === "read-request")
+        extras.storesStreams = extras.storesGroups = true;
       if (output.message.kind === "repair-request" && member?.isFar === true) extras.deflates = true;
       const relayTo = output.message.kind === "push" ? this.#recipientsAt(member) : undefined;
       if (relayTo !== undefined) extras.relayTo = relayTo;

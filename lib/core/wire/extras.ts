@@ -46,7 +46,7 @@ export interface Extras {
   readonly takesDeltas?: boolean | undefined;
   /** In a pong: the sender shows member entries as collections ("Collections" in examples/manual/conflicts.md). */
   readonly storesMembers?: boolean | undefined;
-  /** In a ping and in a repair request: the sender knows streams. */
+  /** In a ping, a repair request and a read request: the sender knows streams. */
   readonly storesStreams?: boolean | undefined;
   /** In the same messages: it knows consumer groups and binary keys. */
   readonly storesGroups?: boolean | undefined;

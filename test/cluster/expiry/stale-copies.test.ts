@@ -1,5 +1,6 @@
 /** A node that lacks the extension of a TTL deletes nothing, however long it was away. */
 import test from "ava";
+import { encodeFields, recordName } from "../../../lib/core/collections/stream-records.ts";
 import { joining, listing } from "../../support/virtual-cluster.ts";
 import { DAY_MS, HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster, sessions, setField } from "./sessions.ts";
 
@@ -226,6 +227,44 @@ test("a node that was paused asks too", async (t) => {
   heal();
   await cluster.run("n2", [setField(KEYS[0]!, "new")]);
   t.deepEqual(cluster.fieldsAt("n1", KEYS[0]!), ["new", "old"]);
+});
+
+test("a node that was paused while it waited for a pong asks too", async (t) => {
+  const cluster = await SessionCluster.started(listing(2));
+  await cluster.create("n1", KEYS, 40_000);
+  const machine = cluster.machine("n2");
+  const heal = cluster.isolate("n2");
+  await cluster.until("a ping to be lost", () => machine.running!.node.replica.membership.peers()[0]!.ping !== undefined, 100);
+  machine.pause(cluster.world.events.nowMs + MINUTE_MS);
+  await cluster.extend("n1", KEYS.slice(0, 1), LONG_MS);
+  await cluster.pass(59_000);
+  heal();
+  await cluster.until("n2 to wake", () => machine.isAwake, 1);
+  machine.tick();
+  await cluster.pass(0);
+  await cluster.run("n2", [setField(KEYS[0]!, "new")]);
+  t.deepEqual(cluster.fieldsAt("n1", KEYS[0]!), ["new", "old"]);
+});
+
+test("a node with streams answers one that was paused until it became dormant", async (t) => {
+  const [unlisting, listed] = listing(2);
+  const cluster = await SessionCluster.started([{ ...unlisting!, peers: [] }, listed!]);
+  const record = {
+    kind: "set",
+    name: Buffer.from(recordName(1n, "0")),
+    value: encodeFields([Buffer.from("a"), Buffer.from("1")]),
+  } as const;
+  await cluster.run("n1", [{ key: "sliding/orders", value: undefined, collection: { type: "stream", changes: [record] } }]);
+  await cluster.create("n1", KEYS, 30 * MINUTE_MS);
+  const heal = cluster.isolate("n2");
+  cluster.machine("n2").pause(cluster.world.events.nowMs + MINUTE_MS);
+  await cluster.extend("n1", KEYS, LONG_MS);
+  await cluster.pass(29_500);
+  await cluster.leap(HOUR_MS, 29_000);
+  t.is(cluster.machine("n1").running!.node.replica.membership.peers().length, 0);
+  heal();
+  await cluster.run("n2", [setField(KEYS[0]!, "new")]);
+  t.deepEqual(cluster.fieldsAt("n2", KEYS[0]!), ["new", "old"]);
 });
 
 test("a node that has caught up writes to an expired hash without asking, also under steady writes", async (t) => {
