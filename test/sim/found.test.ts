@@ -361,6 +361,7 @@ for (const [seed, title] of [
 
 for (const [seed, title] of [
   [1_799_117_516_198, "a touched value may return if the node that ended it has handed its key over, and both holders lose their disks"],
+  [1_799_147_258_352, "a touched value may return if the node that ended it has handed its key over, and a repair overtakes its push"],
 ] as const)
   longTest(title, async (t) => {
     t.is((await simulate(generatePlan(seed, { ring: true }))).failure, undefined);
@@ -374,3 +375,7 @@ for (const seed of [1_799_119_056_810, 1_799_119_056_984])
   longTest(`a follower may lack an earlier write that the primary's disk has lost: ${seed}`, async (t) => {
     t.is((await simulate(generatePlan(seed, { primary: true }))).failure, undefined);
   });
+
+longTest("a touched value may return if the folder of the node that ended it is replaced by another node's", async (t) => {
+  t.is((await simulate(generatePlan(1_799_146_515_691))).failure, undefined);
+});

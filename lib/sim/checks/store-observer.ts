@@ -228,7 +228,7 @@ export class StoreObserver {
       return change;
     });
     intercept(store, "merge", (merge, { key, record, gone }, _theirs, nowMs) => {
-      this.#world.touches.onArrived(gone);
+      this.#world.touches.onArrived(gone, store.context);
       const copies = siblingsIn(record).filter(({ dot, touched }) => touched !== undefined && !store.context.has(dot));
       if (copies.length > 0 && store.quarantine.mayHaveLost(key)) this.#world.touches.onDoubt(this.#node, copies);
       this.#merging = true;

@@ -5,6 +5,7 @@
  *   touch-removed        a merge removes the last copy of a value only if a client has ended that value
  */
 import { decodeSiblings } from "../../core/data/codec.ts";
+import type { Context } from "../../core/data/context.ts";
 import { dotKey, includesDot, type Dot, type DotKey } from "../../core/data/dot.ts";
 import { isExpired, latestOf, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { keyFromBytes, type EntryKey } from "../../core/data/layout.ts";
@@ -42,7 +43,7 @@ interface Ending {
   readonly wasOver: boolean;
   /** That node knew that a disk had lost a write of the key, and so recorded the ending exactly. */
   readonly knewOfDamage: boolean;
-  /** It learned of such damage only afterwards. */
+  /** It learned of such damage only afterwards, or its folder was replaced by a copy of another node's. */
   isDoubted?: true;
 }
 
@@ -76,9 +77,15 @@ export class Touches {
     }
   }
 
-  onArrived(gone: readonly Dot[]): void {
+  /** `known`: the node's context. If a repair has brought a deletion's dot first, nothing in the push tells it from an expired value. */
+  onArrived(gone: readonly Dot[], known: Context): void {
     for (const record of gone.flatMap((dot) => this.#world.ledger.find(dot) ?? []))
-      if (record.observed.every((seen) => includesDot(gone, seen))) this.#pushed.add(record);
+      if (!known.has(record.dot) && record.observed.every((seen) => includesDot(gone, seen))) this.#pushed.add(record);
+  }
+
+  /** The copy may have seen all of this node's writes, so that none counts as lost, and still lack its record of the ended values. */
+  onFolderReplaced(node: string): void {
+    for (const ending of [...this.#endings.values()].flat()) if (ending.by.node === node) ending.isDoubted = true;
   }
 
   /** Call this before a merge that brings these copies to a node that knows of damage to their key. */
