@@ -43,8 +43,10 @@ interface Ending {
   readonly wasOver: boolean;
   /** That node knew that a disk had lost a write of the key, and so recorded the ending exactly. */
   readonly knewOfDamage: boolean;
-  /** It learned of such damage only afterwards, or its folder was replaced by a copy of another node's. */
+  /** It learned of such damage only afterwards. */
   isDoubted?: true;
+  /** A copy of another node's folder has since replaced that node's own. */
+  isReplaced?: true;
 }
 
 /** What a node held just before a client's write or deletion. */
@@ -85,7 +87,7 @@ export class Touches {
 
   /** The copy may have seen all of this node's writes, so that none counts as lost, and still lack its record of the ended values. */
   onFolderReplaced(node: string): void {
-    for (const ending of [...this.#endings.values()].flat()) if (ending.by.node === node) ending.isDoubted = true;
+    for (const ending of [...this.#endings.values()].flat()) if (ending.by.node === node) ending.isReplaced = true;
   }
 
   /** Call this before a merge that brings these copies to a node that knows of damage to their key. */
@@ -98,7 +100,8 @@ export class Touches {
   checkMerged(node: string, key: EntryKey, arrived: Siblings, shown: Sibling | undefined): void {
     for (const write of new Set(arrived.map(writeOf))) {
       const endings = this.#endingsOf(write).filter(({ by }) => by.node === node);
-      const excuseOf = (ending: Ending) => this.#whyUnknown(ending) ?? this.#world.losses.excuseForMove(key, ending.atMs, [node]);
+      const excuseOf = (ending: Ending) =>
+        this.#whyUnknown(ending) ?? (ending.isReplaced && "ending-forgotten") ?? this.#world.losses.excuseForMove(key, ending.atMs, [node]);
       const binding = this.#judge(endings, excuseOf);
       if (binding !== undefined && shown?.touched !== undefined && writeOf(shown) === write) this.#failRevived(shown, binding);
     }
@@ -146,12 +149,12 @@ export class Touches {
    * Why the client's node may never have received the copy. Other nodes can remove it only if they see the new value, or a push, and
    * their disks keep that.
    */
-  #whyUnheard({ by, atMs }: Ending, holders: readonly Machine[]): Excuse | undefined {
+  #whyUnheard({ by, atMs, isReplaced }: Ending, holders: readonly Machine[]): Excuse | undefined {
     const isSeen = by.sibling === undefined ? this.#pushed.has(by) : by.sibling.expiresAtMs === 0;
     const names = holders.map(({ name }) => name);
     if (isSeen && this.#world.losses.excuseFor(by.key, atMs, names) === undefined) return undefined;
     const isHolder = names.includes(by.node) && this.#world.losses.excuseForMove(by.key, atMs, [by.node]) === undefined;
-    return isHolder ? undefined : "ending-forgotten";
+    return isHolder && isReplaced === undefined ? undefined : "ending-forgotten";
   }
 
   /** Why a node may have taken an extension for the copy of an ended value. Both cases need another copy whose TTL has run out. */
