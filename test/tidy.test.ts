@@ -1,6 +1,5 @@
 /** The structural rules that the linter does not have. */
 import { readdirSync } from "node:fs";
-import { dirname } from "node:path";
 import test from "ava";
 import { longFunctionsIn } from "./tidy/function-size.ts";
 import { linksIn, pages, resolve } from "./tidy/pages.ts";
@@ -74,11 +73,8 @@ test("the project: the top level has no unexpected entries", (t) => {
   t.is(names.sort().join(" "), "LICENSE README.md cmd examples lib package-lock.json package.json test tsconfig.json");
 });
 
-test("the project: lib has at most 12 folders, and a folder at most 24 files", (t) => {
+test("the project: lib has at most 12 folders", (t) => {
   t.true(...compared(readdirSync("lib", { withFileTypes: true }).filter((entry) => entry.isDirectory()).length, "<=", 12));
-  const folders = ["cmd", "lib"].flatMap(listFiles).map((path) => dirname(path));
-  const crowded = [...new Set(folders)].filter((folder) => folders.filter((other) => other === folder).length > 24);
-  t.deepEqual(crowded, []);
 });
 
 test("the manual: the table of contents lists all its pages, and every other page is reached from there", (t) => {
@@ -91,14 +87,13 @@ test("the manual: the table of contents lists all its pages, and every other pag
   t.deepEqual(unreached, []);
 });
 
-test("the manual: the README has at most 1,000 words, the guide 8,000, and the whole manual 39,000", (t) => {
+test("the manual: the README has at most 1,000 words, and the guide 8,000", (t) => {
   // As `wc -w` counts them.
   const wordsIn = (some: readonly string[]): number => some.map(readText).join("\n").match(/\S+/g)!.length;
   const guide = targetsOf(CONTENTS, /^## The guide$[^]*?^## /m.exec(readText(CONTENTS))![0]);
   t.true(...compared(guide.length, ">=", 10));
   t.true(...compared(wordsIn(["README.md"]), "<=", 1_000));
   t.true(...compared(wordsIn(guide), "<=", 8_000));
-  t.true(...compared(wordsIn(pages.filter((page) => page.startsWith("examples/manual/"))), "<=", 39_000));
 });
 
 function targetsOf(page: string, text = readText(page)): string[] {

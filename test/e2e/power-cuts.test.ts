@@ -285,7 +285,7 @@ for (const [aheadMs, side] of [
 for (const [version, commit] of [
   ["0.10.0", TENTH],
   ["0.11.0", ELEVENTH],
-  ["0.12.0", NEWEST],
+  ["0.13.0", NEWEST],
 ] as const)
   test.serial(`nodes of ${version} work beside these through an upgrade, a power cut and the way back`, async (t) => {
     const { optionsOf, setClock, cutPower, untilConfirmed, errorsOf, passUntil } = await createMachines(t);

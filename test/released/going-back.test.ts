@@ -18,7 +18,7 @@ import { allUp, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { BEFORE_COLLECTIONS, FOURTH, NEWEST, releasedProgram, releases, storageFormatOf, THIRD } from "./releases.ts";
+import { BEFORE_COLLECTIONS, FOURTH, releasedProgram, releases, storageFormatOf, THIRD, TWELFTH } from "./releases.ts";
 
 const [, SECOND] = BEFORE_COLLECTIONS;
 
@@ -217,7 +217,7 @@ test.serial("0.4.0 refuses a backup with a consumer group, and the folders that 
 });
 
 test.serial("0.12.0 opens a folder that records a lost value with a TTL, and a value that a version token has replaced", async (t) => {
-  const [a, b] = (await machines(t, 2, NEWEST)) as [Machine, Machine];
+  const [a, b] = (await machines(t, 2, TWELFTH)) as [Machine, Machine];
   await allUp(await Promise.all([a.today.start(), b.today.start()]));
   for (const command of ["SET intact 1", "SET lost text-to-damage", "EXPIRE lost 3600"]) await run(a.today, command);
   await sameHash([a.today, b.today]);

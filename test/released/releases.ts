@@ -39,7 +39,7 @@
  *
  * Of 0.10.0 the program, its flags and responses are kept. Its folders have the formats of 0.9.0.
  *
- * Of 0.11.0 and 0.12.0 the same files are kept, and their formats are also those of 0.9.0.
+ * Of 0.11.0 to 0.13.0 the same files are kept, and their formats are also those of 0.9.0.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -76,7 +76,10 @@ export const TENTH = "feb5f43";
 export const ELEVENTH = "41a290a";
 
 /** 0.12.0. Its nodes share one time after a power cut, also if that is a guess. */
-export const NEWEST = "f8436dc";
+export const TWELFTH = "f8436dc";
+
+/** 0.13.0. */
+export const NEWEST = "bcc098a";
 
 /** For a release without a recorded plain folder, the release that writes the same one. */
 const SAME_FOLDER_AS: Readonly<Record<string, string>> = {
@@ -86,6 +89,7 @@ const SAME_FOLDER_AS: Readonly<Record<string, string>> = {
   [NINTH]: SIXTH,
   [TENTH]: SIXTH,
   [ELEVENTH]: SIXTH,
+  [TWELFTH]: SIXTH,
   [NEWEST]: SIXTH,
 };
 
