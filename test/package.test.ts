@@ -72,12 +72,12 @@ test("the client and the adapters load with require() and have types", async (t)
   t.deepEqual(problemsOf("program.cts", typed, { module: ts.ModuleKind.Node16 }), []);
   const program = `
     const { connect, ClientError } = require("concord/client");
-    const names = [require("concord/keyv").KeyvConcord, require("concord/unstorage").concordDriver].map(({ name }) => name);
+    const names = [require("concord/keyv").KeyvConcord, require("concord/unstorage").concordDriver, require("concord/unstorage").default].map(({ name }) => name);
     const fetch = async () => new Response("[1]", { headers: { "content-type": "application/json", "concord-token": "t" } });
     try { connect("nonsense"); } catch (error) { names.push(error instanceof ClientError); }
     connect({ nodes: ["http://node"], fetch }).get("k").then((value) => console.log(JSON.stringify([...names, value])));`;
   const { stdout, stderr } = await run(process.execPath, ["--no-experimental-require-module", "-e", program], { cwd: copy });
-  t.deepEqual([JSON.parse(stdout), stderr], [["KeyvConcord", "concordDriver", true, [1]], ""]);
+  t.deepEqual([JSON.parse(stdout), stderr], [["KeyvConcord", "concordDriver", "concordDriver", true, [1]], ""]);
   for (const name of ["client", "keyv", "unstorage"]) {
     const { types } = manifest.exports[`./${name}`]!.require!;
     t.deepEqual(manifest.typesVersions["*"][name], [types], "older module resolution ignores exports");

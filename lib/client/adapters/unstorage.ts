@@ -11,6 +11,8 @@ import { nameOf, readValues, removeAll, type AdaptedClient } from "./shared.ts";
 export type ConcordDriverOptions = (ConnectOptions | { readonly store: AdaptedClient }) & {
   /** Prepended to every key. Default: `"unstorage/"`. */
   readonly prefix?: string;
+  /** Ignored. Nitro passes the whole mount, with the name of its driver. */
+  readonly driver?: string;
 };
 
 /** unstorage gives `ttl` in seconds. */
@@ -28,7 +30,7 @@ function itemOf(value: unknown): Value {
 
 /** Creates an unstorage driver from the options for `connect`, or from an existing connection passed as `store`. */
 export function concordDriver(options: ConcordDriverOptions) {
-  const { prefix = "unstorage/", ...target } = options;
+  const { prefix = "unstorage/", driver: _driver, ...target } = options;
   const store: AdaptedClient = "store" in target ? target.store : connect(target);
   const put = async (key: string, value: unknown, contentType: string | undefined, { ttl }: ItemOptions = {}): Promise<void> => {
     const expiry = ttl === undefined ? {} : { ttlMs: ttl * 1000 };
@@ -82,3 +84,6 @@ export function concordDriver(options: ConcordDriverOptions) {
     },
   };
 }
+
+// eslint-disable-next-line import/no-default-export -- Nitro mounts a driver by its module's name, and calls the default export
+export default concordDriver;

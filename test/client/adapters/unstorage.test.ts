@@ -1,7 +1,7 @@
 /** The cases of unstorage's own driver tests, which are not published as a package, run with unstorage on a real node. */
 import test, { type ExecutionContext } from "ava";
 import { createStorage, restoreSnapshot, type Driver } from "unstorage";
-import { concordDriver } from "../../../lib/client/adapters/unstorage.ts";
+import defaultExport, { concordDriver } from "../../../lib/client/adapters/unstorage.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { compared, including } from "../../support/explained.ts";
@@ -109,4 +109,12 @@ test("hundreds of items at once, including over-long keys", async (t) => {
     await storage.getItems(keys),
     keys.map((key) => ({ key, value: key.length })),
   );
+});
+
+test("the default export takes a mount of Nitro's configuration", async (t) => {
+  const { url } = await startTestNode(t);
+  const storage = createStorage();
+  storage.mount("data", defaultExport({ driver: "concord/unstorage", nodes: [url], prefix: "nitro/" }));
+  await storage.setItem("data:a", "b");
+  t.is(await connect({ nodes: [url], text: "string" }).get("nitro/a"), "b");
 });
