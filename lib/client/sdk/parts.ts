@@ -74,21 +74,23 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
       change(key, "union", options, (text) => {
         const current = partsIn(key, text, "[");
         if (elements.length === 0) return undefined;
-        const positions = new Map(current.map((slice, at) => [canonical(JSON.parse(slice)), at]));
+        const positions = new Map(current.map((slice, at) => [canonical(slice), at]));
         const all = [...current];
-        const written = elements.map((element) => positions.get(canonical(element)) ?? all.push(jsonOf(element)) - 1);
+        const written = elements.map(jsonOf).map((element) => positions.get(canonical(element)) ?? all.push(element) - 1);
         return { text: `[${all.join(",")}]`, written, isChanged: all.length > current.length };
       }),
     remove: (key, elements, options = {}) =>
       change(key, "union", options, (text) => {
         const current = partsIn(key, text, "[");
-        const unwanted = new Set(elements.map(canonical));
-        const rest = current.filter((slice) => !unwanted.has(canonical(JSON.parse(slice))));
+        const unwanted = new Set(elements.map(jsonOf).map(canonical));
+        const rest = current.filter((slice) => !unwanted.has(canonical(slice)));
         return rest.length === current.length ? undefined : { text: `[${rest.join(",")}]`, written: [], isChanged: true };
       }),
     patch: (key, changes, options = {}) =>
       change(key, "fields", options, (text) => {
         const current = new Map(partsIn(key, text, "{").map((slice) => [nameIn(slice), slice]));
+        // A Map or a stream has no properties, and would count as no change.
+        jsonOf(changes);
         let isSame = text !== undefined;
         for (const [name, value] of Object.entries(changes)) {
           const old = current.get(name);
@@ -129,17 +131,15 @@ function partsIn(key: string, text: string | undefined, opening: "[" | "{"): str
 }
 
 function areEqual(one: string, other: string): boolean {
-  return canonical(JSON.parse(`{${one}}`)) === canonical(JSON.parse(`{${other}}`));
+  return canonical(`{${one}}`) === canonical(`{${other}}`);
 }
 
 /** Serializes with sorted properties, so that equal JSON values give equal strings. */
-function canonical(value: unknown): string {
-  return (
-    JSON.stringify(value, (_, part: unknown) => {
-      if (typeof part !== "object" || part === null || Array.isArray(part)) return part;
-      return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)));
-    }) ?? "undefined"
-  );
+function canonical(json: string): string {
+  return JSON.stringify(JSON.parse(json), (_, part: unknown) => {
+    if (typeof part !== "object" || part === null || Array.isArray(part)) return part;
+    return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)));
+  });
 }
 
 /**

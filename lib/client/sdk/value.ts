@@ -82,38 +82,42 @@ function classOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 
-const BYTES_INSIDE = "store the bytes under their own key, or encode them as base64";
-
-/** Classes that JSON.stringify silently turns into {}, with a hint for each. */
-const LOST_IN_JSON: Readonly<Record<string, string>> = {
+/** For what JSON.stringify would silently drop or change, by class. */
+const CURES: Readonly<Record<string, string>> = {
   Map: "pass Object.fromEntries(map)",
   Set: "pass [...set]",
-  WeakMap: "its contents cannot be listed",
-  WeakSet: "its contents cannot be listed",
   Promise: "await it first",
   Blob: "pass await blob.arrayBuffer()",
   File: "pass await file.arrayBuffer()",
-  ArrayBuffer: BYTES_INSIDE,
-  DataView: BYTES_INSIDE,
+  Error: "pass its message",
+  Number: "pass a finite number, or null",
+  stream: "read it first, such as with await response.arrayBuffer()",
+  buffer: "store the bytes under their own key, or encode them as base64",
 };
 
 /** Throws `invalid` if JSON cannot represent the value. */
 export function jsonOf(value: unknown): string {
   let text: string | undefined;
   try {
-    text = JSON.stringify(value);
+    text = JSON.stringify(value, rejectLossy);
   } catch (error) {
+    if (error instanceof ClientError) throw error;
     throw new ClientError("invalid", `the value cannot be written as JSON: ${String(error)}`, { cause: error });
   }
-  if (text?.includes("{}") === true) JSON.stringify(value, rejectLossy);
   if (text !== undefined) return text;
-  throw new ClientError("invalid", `the value is ${typeof value}, which JSON cannot represent; delete the key, or write null`);
+  throw new ClientError("invalid", "the value is undefined, which JSON cannot represent; delete the key, or write null");
 }
 
-function rejectLossy(_name: string, part: unknown): unknown {
-  const name = classOf(part);
-  if (!Object.hasOwn(LOST_IN_JSON, name)) return part;
-  throw new ClientError("invalid", `the value contains a ${name}, which JSON cannot represent: ${LOST_IN_JSON[name]}`);
+/** Gets each part after its `toJSON`. It does not test prototypes, so that proxies, class instances and objects of other realms pass. */
+function rejectLossy(this: unknown, _name: string, part: unknown): unknown {
+  if (typeof part === "string" || typeof part === "boolean" || part === null || Number.isFinite(part) || Array.isArray(part)) return part;
+  // A property that is left out still reads as undefined, but an element would become null.
+  if (part === undefined && !Array.isArray(this)) return part;
+  const name = Symbol.asyncIterator in Object(part) ? "stream" : classOf(part);
+  if (name === "Object") return part;
+  const what = typeof part === "number" || part === undefined ? String(part) : `${/^[AEIO]/.test(name) ? "an" : "a"} ${name}`;
+  const cure = CURES[bytesIn(part) === undefined ? name : "buffer"] ?? "convert it to plain data, or leave it out";
+  throw new ClientError("invalid", `the value contains ${what}, which JSON cannot represent: ${cure}`);
 }
 
 /** The properties that represent a value inside a JSON request or response. */
