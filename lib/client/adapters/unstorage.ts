@@ -5,7 +5,7 @@
  * string, which is stored as text. JSON written by other clients is returned parsed.
  */
 import { connect } from "../sdk/connect.ts";
-import type { ConnectOptions } from "../sdk/types.ts";
+import type { ConnectOptions, LiveWatchOptions } from "../sdk/types.ts";
 import { nameOf, readValues, removeAll, type AdaptedClient } from "./shared.ts";
 
 export type ConcordDriverOptions = (ConnectOptions | { readonly store: AdaptedClient }) & {
@@ -71,14 +71,15 @@ export function concordDriver(options: ConcordDriverOptions) {
     dispose: (): void => undefined,
     /** unstorage has no equivalent of `reset`, so missed changes are not reported. */
     async watch(callback: (event: "update" | "remove", key: string) => unknown): Promise<() => void> {
-      const watch = store.watch({ prefix });
+      const watching: LiveWatchOptions = { prefix, retryDenied: true };
+      const watch = store.watch(watching);
       await watch.opened;
       const forwardChanges = async (): Promise<void> => {
         for await (const change of watch) {
           if (change.kind !== "reset") callback(change.kind === "put" ? "update" : "remove", change.key.slice(prefix.length));
         }
       };
-      // unstorage offers no way to report a permanent failure, such as a revoked token.
+      // unstorage offers no way to report a permanent failure.
       forwardChanges().catch(() => undefined);
       return () => watch.close();
     },

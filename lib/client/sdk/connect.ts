@@ -49,6 +49,8 @@ export type {
   Incremented,
   IncrementOperation,
   IncrementOptions,
+  InitialWatchOptions,
+  KeyEvent,
   ListOptions,
   LiveWatch,
   LiveWatchOptions,
@@ -96,7 +98,7 @@ export function connect(target: ConnectOptions & { readonly json: "text" }): Con
 export function connect<S = Record<string, unknown>>(target: string | ConnectOptions): Connection<S>;
 export function connect(target: string | ConnectOptions): unknown {
   const options = typeof target === "string" ? { nodes: [target] } : target;
-  warnOfUnknownOptions("connect", options, ["nodes", "token", "database", "timeoutMs", "fetch", "direct", "json", "text"]);
+  warnOfUnknownOptions("connect", options, ["nodes", "token", "database", "timeoutMs", "fetch", "direct", "json", "text", "closeSignal"]);
   const { nodes: addresses, token, timeoutMs = TIMEOUT_MS, json = "parsed", text = "bytes", direct = !isBrowser() } = options;
   if (addresses.length === 0 || addresses.length > NODES_MAX) {
     throw new ClientError("invalid", `expected 1 to ${NODES_MAX} nodes, got ${addresses.length}`);
@@ -111,7 +113,7 @@ export function connect(target: string | ConnectOptions): unknown {
   const fetch = options.fetch ?? fetchOnce;
   const codec = json === "text" ? AS_TEXT : text === "string" ? WITH_STRINGS : AS_JAVASCRIPT;
   const transport = { fetch, token, timeoutMs };
-  const nodes = createNodes(addresses.map(parseBaseUrl), transport, codec);
+  const nodes = { ...createNodes(addresses.map(parseBaseUrl), transport, codec), closeSignal: options.closeSignal };
   return createConnection(direct ? goingToHolders(nodes, transport) : nodes, options.database);
 }
 

@@ -28,6 +28,7 @@ export interface Nodes {
   readonly addresses: readonly string[];
   /** How the application represents values. */
   readonly codec: ValueCodec;
+  readonly closeSignal?: AbortSignal | undefined;
   request(attempt: Attempt): Promise<Reply>;
   open(request: NodeRequest, idleTimeoutMs: number): Promise<Stream>;
   /** Returns a client for this node only, optionally with a shorter timeout. */

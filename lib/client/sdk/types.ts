@@ -38,6 +38,8 @@ export interface ConnectOptions {
    * With `"string"` it is a string. Values of other media types stay bytes.
    */
   readonly text?: "bytes" | "string" | undefined;
+  /** When it aborts, the client's open watches and mirrors are closed, without an error. */
+  readonly closeSignal?: AbortSignal | undefined;
 }
 
 // Keys and their types.
@@ -181,6 +183,13 @@ export interface WatchOptions extends CallOptions {
 export interface LiveWatchOptions extends WatchOptions {
   /** Called whenever the state of the watch changes. */
   readonly onState?: ((state: WatchState) => void) | undefined;
+  /** Once the watch has opened, it keeps reconnecting while nodes refuse its access token, instead of throwing. Default: false. */
+  readonly retryDenied?: boolean | undefined;
+}
+
+export interface InitialWatchOptions extends Omit<LiveWatchOptions, "retryDenied"> {
+  /** Begins with the present keys: see {@link KeyEvent}. Like a mirror, the watch then waits for a refused access token to work again. */
+  readonly initial: true;
 }
 
 export interface MirrorOptions extends WatchOptions {
@@ -245,23 +254,34 @@ export interface Entry<T, K extends string = string> {
 
 /**
  * One event from `watch()`. `reset` means that events may have been missed, for example after a failover to another node. If you keep a
- * copy of the keys, list them again.
+ * copy of the keys, watch with `initial`.
  */
 export type Change<T, K extends string = string> =
   | {
       readonly kind: "put";
       readonly key: K;
-      /** Undefined for a value over 1 MiB. Fetch it with `get()`. */
+      /** Undefined for a value over 1 MiB, and for a collection over 4 KiB, such as a patched object. Fetch it with `get()`. */
       readonly value: T | undefined;
       readonly type?: KeyType | undefined;
       readonly contentType: string;
+      /** Above 1 if the key has a conflict; see `resolve()`. */
+      readonly siblings: number;
       readonly token: string;
     }
   | { readonly kind: "delete" | "expire"; readonly key: K; readonly token: string }
   | { readonly kind: "reset" };
 
+/**
+ * One event from `watch({ initial: true })`, whose puts always have their value. First comes a `put` for each present key, mixed with any
+ * changes, and then `caught-up`. After a `reset` that is repeated: a key that has no `put` before the next `caught-up` is gone.
+ */
+export type KeyEvent<T, K extends string = string> =
+  | (Extract<Change<T, K>, { readonly kind: "put" }> & { readonly value: T })
+  | Exclude<Change<T, K>, { readonly kind: "put" }>
+  | { readonly kind: "caught-up" };
+
 /** A stream of changes. Consume it with `for await`. */
-export interface Watch<T, K extends string = string> extends AsyncIterable<Change<T, K>> {
+export interface Watch<T, K extends string = string, E = Change<T, K>> extends AsyncIterable<E> {
   /** Resolves once the watch is established. Every later write is reported. */
   readonly opened: Promise<void>;
   /** Ends the iteration and closes the connection. */
@@ -277,7 +297,7 @@ export interface Watch<T, K extends string = string> extends AsyncIterable<Chang
  */
 export type WatchState = "connecting" | "live" | "behind" | "reconnecting" | "closed";
 
-export interface LiveWatch<T, K extends string = string> extends Watch<T, K> {
+export interface LiveWatch<T, K extends string = string, E = Change<T, K>> extends Watch<T, K, E> {
   /** A lost connection is only detected while you iterate over the changes. */
   readonly state: WatchState;
   /** Base URL of the node that is being watched, or was watched last. */
@@ -293,7 +313,7 @@ export interface Mirror<T, K extends string = string> extends ReadonlyMap<string
   readonly ready: Promise<void>;
   /** `live` means that the mirror matches its node. In any other state it may be stale. */
   readonly state: WatchState;
-  /** The error that closed the mirror, if any. */
+  /** The error that closed the mirror, if any. Every read of the contents then throws it. */
   readonly failure: unknown;
   /** Calls the listener after the contents or the state change. Returns a function that unsubscribes. */
   subscribe(listener: () => void): () => void;
@@ -502,6 +522,11 @@ export interface Connection<S = Record<string, unknown>>
   database<Other = S>(database: number): Connection<Other>;
   /** Counts keys without reading their values. */
   count(options?: CountOptions): Promise<Counted>;
+  /** Streams the present keys, `caught-up`, and then the changes. It misses nothing in between. */
+  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(
+    options: Prefixed<InitialWatchOptions, P>,
+  ): LiveWatch<T, K, KeyEvent<T, K>>;
+  watch<T>(options: InitialWatchOptions): LiveWatch<T, Key<S>, KeyEvent<T, Key<S>>>;
   /** Streams changes from now on. Reconnects automatically, and fails over if the node is down or cut off from its peers. */
   watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<LiveWatchOptions, P>): LiveWatch<T, K>;
   watch<T>(options?: LiveWatchOptions): LiveWatch<T, Key<S>>;

@@ -29,10 +29,12 @@ export function backoffMs(failures: number): number {
 const UNKNOWN_ID = "unknown";
 
 /** Errors that a retry cannot fix. */
-const FINAL: ReadonlySet<string> = new Set(["invalid", "no-token", "not-allowed", "no-such-route", "too-large"]);
+const FINAL: ReadonlySet<string> = new Set(["invalid", "no-such-route", "too-large"]);
 
-export function isFinal(error: unknown): boolean {
-  return !(error instanceof ClientError) || FINAL.has(error.code);
+const DENIED: ReadonlySet<string> = new Set(["no-token", "not-allowed"]);
+
+export function isFinal(error: unknown, retryDenied = false): boolean {
+  return !(error instanceof ClientError) || FINAL.has(error.code) || (DENIED.has(error.code) && !retryDenied);
 }
 
 export interface OpenWatch extends LiveWatch<unknown>, Pick<Stream, "run"> {}
@@ -54,7 +56,7 @@ export interface FollowOptions extends LiveWatchOptions {
 
 /** Yields the watch's events as converted by `read`, skipping those for which it returns undefined. */
 export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (event: StreamEvent) => T | undefined): EventFollower<T> {
-  const { prefix = "", prefixes, after, signal, onState, onBreak } = options;
+  const { prefix = "", prefixes, after, signal, onState, onBreak, retryDenied } = options;
   const controller = new AbortController();
   const stop = (): void => controller.abort(signal?.reason);
   if (signal?.aborted === true) stop();
@@ -95,7 +97,7 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
     let lastId = after;
     const moveOn = createMover(nodes);
     try {
-      for (let current = await first; ; current = await reopen(open, lastId ?? UNKNOWN_ID, controller.signal)) {
+      for (let current = await first; ; current = await reopen(open, lastId ?? UNKNOWN_ID, controller.signal, retryDenied)) {
         let isDelayed = false;
         stopWatchingConnectivity = watchConnectivity(nodes, current, (next) => setState(isDelayed ? "behind" : next));
         let reason: unknown;
@@ -170,20 +172,25 @@ function isMalformedData(error: unknown): boolean {
 export function changeOf({ event, data }: StreamEvent, codec: ValueCodec): Change<unknown> | undefined {
   if (event === "reset") return { kind: "reset" };
   if (event !== "put" && event !== "delete" && event !== "expire") return undefined;
-  const payload = codec.parse(data) as WireValue & { readonly key: string; readonly token: string };
-  const { key, token } = payload;
+  const payload = codec.parse(data) as WireValue & { readonly key: string; readonly token: string; readonly siblings?: number };
+  const { key, token, siblings = 1 } = payload;
   return event === "put"
-    ? { kind: "put", key, value: codec.valueOf(payload), type: payload.type, contentType: typeOf(payload), token }
+    ? { kind: "put", key, value: codec.valueOf(payload), type: payload.type, contentType: typeOf(payload), siblings, token }
     : { kind: event, key, token };
 }
 
-async function reopen(open: (lastId: string) => Promise<Stream>, lastId: string, signal: AbortSignal): Promise<Stream> {
+async function reopen(
+  open: (lastId: string) => Promise<Stream>,
+  lastId: string,
+  signal: AbortSignal,
+  retryDenied = false,
+): Promise<Stream> {
   for (let failures = 0; ; failures++) {
     await pause(backoffMs(failures), signal);
     try {
       return await open(lastId);
     } catch (error) {
-      if (isFinal(error)) throw error;
+      if (isFinal(error, retryDenied)) throw error;
     }
   }
 }

@@ -4,6 +4,7 @@ import { createStorage, restoreSnapshot, type Driver } from "unstorage";
 import defaultExport, { concordDriver } from "../../../lib/client/adapters/unstorage.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
+import { startWithRevocableToken } from "../sdk/support.ts";
 import { compared, including } from "../../support/explained.ts";
 
 async function start(t: ExecutionContext) {
@@ -117,4 +118,18 @@ test("the default export takes a mount of Nitro's configuration", async (t) => {
   storage.mount("data", defaultExport({ driver: "concord/unstorage", nodes: [url], prefix: "nitro/" }));
   await storage.setItem("data:a", "b");
   t.is(await connect({ nodes: [url], text: "string" }).get("nitro/a"), "b");
+});
+
+test("a watch reports what has changed while its access token was refused", async (t) => {
+  const { options, admin, denied, revoke, restore } = await startWithRevocableToken(t);
+  const seen: string[] = [];
+  t.teardown(await concordDriver(options).watch((event, key) => seen.push(`${event} ${key}`)));
+  await admin.put("unstorage/before", 1);
+  await until("the first change", () => seen.length === 1);
+  await revoke();
+  await until("the watch is refused", () => denied.length > 0);
+  await admin.put("unstorage/meanwhile", 1);
+  await restore();
+  await until("the missed change", () => seen.length === 2);
+  t.deepEqual(seen, ["update before", "update meanwhile"]);
 });

@@ -4,7 +4,7 @@ import { ClientError, type Mirror } from "../../../lib/client/sdk/connect.ts";
 import type { Fetch } from "../../../lib/client/sdk/exchange.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
-import { CLOSED_URL } from "./support.ts";
+import { CLOSED_URL, startWithRevocableToken } from "./support.ts";
 import { compared, related } from "../../support/explained.ts";
 
 function shown(mirror: Mirror<unknown>): Record<string, unknown> {
@@ -79,6 +79,13 @@ test("a permanent load error closes the mirror and is reported", async (t) => {
   await t.throwsAsync(small.ready, { instanceOf: ClientError, code: "too-large" });
   t.is(small.state, "closed");
 
+  const outgrown = store.mirror({ keysMax: 3 });
+  await outgrown.ready;
+  await store.put("k4", 4);
+  await until("the mirror has failed", () => outgrown.state === "closed");
+  for (const read of [() => outgrown.get("k1"), () => outgrown.has("k1"), () => outgrown.size, () => [...outgrown]])
+    t.throws(read, { is: outgrown.failure as Error, code: "too-large" });
+
   const enough = new AbortController();
   const stopped = store.mirror({ signal: enough.signal });
   const reason = new Error("enough");
@@ -97,4 +104,29 @@ test("a mirror whose balancer never lists at the watched node still loads, after
   t.teardown(() => mirror.close());
   await mirror.ready;
   t.deepEqual([shown(mirror), listings], [{ k: 1 }, 20]);
+});
+
+test("loaded mirrors stay readable while their access token is refused, and then follow again", async (t) => {
+  const { options, admin, denied, revoke, restrict, restore } = await startWithRevocableToken(t);
+  await admin.put("flag", "old");
+  const store = connect(options);
+  const plain = store.watch();
+  // Three get a stream of their own, and two share one.
+  const mirrors = Array.from({ length: 5 }, () => store.mirror());
+  t.teardown(() => mirrors.forEach((mirror) => mirror.close()));
+  await Promise.all([plain.opened, ...mirrors.map(({ ready }) => ready)]);
+
+  await revoke();
+  await t.throwsAsync(plain[Symbol.asyncIterator]().next(), { code: "no-token" });
+  await until("every stream is refused", () => denied.length >= 5 && mirrors.every(({ state }) => state !== "live"));
+  await t.throwsAsync(connect(options).mirror().ready, { code: "no-token" });
+  await admin.put("flag", "new");
+  await restrict();
+  await until("the token may not read", () => store.get("flag").catch(({ code }: ClientError) => code === "not-allowed"));
+  denied.length = 0;
+  await until("the streams are refused again", () => denied.length >= 4);
+  for (const mirror of mirrors) t.deepEqual([mirror.state, mirror.get("flag")], ["reconnecting", "old"]);
+
+  await restore();
+  await until("all follow again", () => mirrors.every((mirror) => mirror.state === "live" && mirror.get("flag") === "new"));
 });

@@ -1,7 +1,12 @@
-/** Stub servers, and ports on which nothing listens. */
+/** Stub servers, ports on which nothing listens, and a node that can refuse a token. */
+import { writeFile } from "node:fs/promises";
 import { createServer, type IncomingMessage, type RequestListener } from "node:http";
 import type { ExecutionContext } from "ava";
+import type { Fetch } from "../../../lib/client/sdk/connect.ts";
+import { startTestNode } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 import { serveDuring } from "../../support/ports.ts";
+import { clusterKeyFile, READ_TOKEN, TOKEN_LINES, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 
 export async function startStub(t: ExecutionContext, listener: RequestListener): Promise<string> {
   const server = createServer(listener);
@@ -21,4 +26,24 @@ export async function bodyOf(incoming: IncomingMessage): Promise<string> {
 /** An error body in the node's format (RFC 9457). */
 export function problem(kind: string, status: number): string {
   return JSON.stringify({ type: `/docs#${kind}`, title: kind, status, detail: `because of ${kind}`, hint: "do this", field: "key" });
+}
+
+/** A node whose access token the test can take away and give back. `admin` keeps its own. */
+export async function startWithRevocableToken(t: ExecutionContext) {
+  const file = await tokenFile(t);
+  const { url } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: file, reloadEveryMs: 50 });
+  const denied: string[] = [];
+  const noting: Fetch = async (input, init) => {
+    const response = await fetch(input, init);
+    if (response.status === 401 || response.status === 403) denied.push(new URL(input).pathname);
+    return response;
+  };
+  return {
+    options: { nodes: [url], token: READ_TOKEN, fetch: noting },
+    admin: connect({ nodes: [url], token: WRITE_TOKEN }),
+    denied,
+    revoke: () => writeFile(file, `rw ${WRITE_TOKEN}\n`),
+    restrict: () => writeFile(file, `rw ${WRITE_TOKEN}\nmetrics ${READ_TOKEN}\n`),
+    restore: () => writeFile(file, TOKEN_LINES),
+  };
 }

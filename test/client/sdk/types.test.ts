@@ -83,6 +83,10 @@ export async function compiled(): Promise<void> {
   for await (const change of typed.watch({ prefix: "user/" })) {
     if (change.kind === "put") is<User | undefined>()(change.value ?? (await typed.get(change.key)), true);
   }
+  for await (const event of typed.watch({ prefix: "user/", initial: true })) {
+    is<"put" | "delete" | "expire" | "reset" | "caught-up">()(event.kind, true);
+    if (event.kind === "put") is<User>()(event.value, true);
+  }
   const users = typed.mirror({ prefix: "user/" });
   is<User | undefined>()(users.get("user/ada"), true);
   for (const [key, value] of users) await typed.put(key, value);

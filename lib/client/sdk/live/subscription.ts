@@ -9,6 +9,7 @@ const UNREAD_CHARS_MAX = 16 * 1024 * 1024;
 
 export class Subscription implements OpenWatch {
   readonly prefix: string;
+  readonly retryDenied: boolean;
   readonly opened: Promise<void>;
   state: WatchState = "connecting";
   node: string | undefined;
@@ -25,8 +26,9 @@ export class Subscription implements OpenWatch {
   /** Resumes the reader if it waits for an event. */
   #wake = (): void => undefined;
 
-  constructor(nodes: Nodes, { prefix = "", signal, onState }: LiveWatchOptions, leave: () => void) {
+  constructor(nodes: Nodes, { prefix = "", signal, onState, retryDenied = false }: LiveWatchOptions, leave: () => void) {
     this.prefix = prefix;
+    this.retryDenied = retryDenied;
     this.#nodes = nodes;
     this.#onState = onState;
     this.opened = new Promise((resolve, reject) => (this.#settle = { resolve, reject }));
