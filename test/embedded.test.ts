@@ -258,3 +258,84 @@ test("without a key, only local clients are served, and a server that hides the 
   const open = await embed(t, { insecure: true });
   t.is(await ask(open, from("10.0.0.7")), 200);
 });
+
+for (const [how, start] of Object.entries({ createNode: embed, startNode: startTestNode })) {
+  test(`a node from ${how} offers a client, whose watches and mirrors end at its stop`, async (t) => {
+    const node = await start(t);
+    const store = node.connect<Record<string, number>>();
+    await store.put("k", 1);
+    await node.connect({ database: 2, json: "text" }).put("k", "1.0");
+    t.deepEqual([await store.get("k"), await node.command("GET k")], [1, '"1"']);
+    t.is((await store.database(2).count()).count, 1);
+
+    const mirror = store.database(2).mirror();
+    // The last ones share a stream.
+    const watches = [false, true, false, false, false, true].map((initial) => (initial ? store.watch({ initial }) : store.watch()));
+    const deletions: string[] = [];
+    const loops = watches.map(async (watch) => {
+      for await (const event of watch) if (event.kind === "delete") deletions.push(event.key);
+    });
+    await Promise.all([mirror.ready, ...watches.map(({ opened }) => opened)]);
+    await store.delete("k");
+    await until("every watch has the deletion", () => deletions.length === watches.length);
+
+    await node.stop();
+    await Promise.all(loops);
+    t.deepEqual([mirror.state, mirror.get("k")], ["closed", 1]);
+    await t.throwsAsync(store.put("k", 2), { code: "stopping", message: /has been stopped/ });
+  });
+}
+
+test("the node's own client needs an access token where others do, and can be cancelled", async (t) => {
+  const node = await embed(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t), clientsMax: 10 });
+  await t.throwsAsync(node.connect().get("k"), { code: "no-token" });
+  const store = node.connect({ token: READ_TOKEN });
+  const enough = new AbortController();
+  const reading = store.status({ signal: enough.signal });
+  await Promise.resolve();
+  enough.abort(new Error("enough"));
+  await t.throwsAsync(reading, { message: "enough" });
+  // More than the node admits at once, so each must have given its place back.
+  for (let i = 0; i < 20; i++) {
+    const unread = store.watch();
+    await unread.opened;
+    unread.close();
+  }
+});
+
+test("a loop of reads through the node's own client lets timers run", async (t) => {
+  const store = (await embed(t)).connect();
+  await store.put("k", 1);
+  let hasRun = false;
+  setImmediate(() => (hasRun = true));
+  for (let i = 0; i < 100 && !hasRun; i++) await store.get("k");
+  t.true(hasRun);
+});
+
+test("after a site's restart, one watch gives the hub's present orders, and then their changes", async (t) => {
+  const hub = await startTestNode(t);
+  const [atHub, folder, port] = [hub.connect(), await temporaryFolder(t), await freePort()];
+  const startSite = () => startTestNode(t, { folder, port, peers: [hub.url] });
+  await atHub.putMany(["changed", "deleted"].map((name) => ({ key: `order/${name}`, value: "old" })));
+  const before = await startSite();
+  await until("the site has the orders", () => before.kv.status().keys === 2, [hub, before]);
+  await before.stop();
+  await atHub.putMany(["added", "changed"].map((name) => ({ key: `order/${name}`, value: "new" })));
+  await atHub.delete("order/deleted");
+
+  const site = await startSite();
+  await site.ready;
+  await until("the site has caught up", async () => (await site.connect().get("order/deleted")) === undefined, [hub, site]);
+  const events: string[] = [];
+  const follow = async (): Promise<void> => {
+    for await (const event of site.connect().watch<string>({ prefix: "order/", initial: true })) {
+      events.push(event.kind === "put" ? `${event.key} ${event.value}` : event.kind);
+      if (event.kind === "caught-up") await atHub.put("order/later", "new");
+    }
+  };
+  const following = follow();
+  await until("the later order", () => events.length === 4, [hub, site]);
+  await site.stop();
+  await following;
+  t.deepEqual(events, ["order/added new", "order/changed new", "caught-up", "order/later new"]);
+});

@@ -1,6 +1,9 @@
 /** What a program gets when it starts a node. */
+import type { Connection, ConnectOptions, TextOrBytes } from "../client/sdk/connect.ts";
 import type { Kv } from "../core/interface/kv.ts";
 import type { ClusterKv } from "../core/routing/cluster-kv.ts";
+
+type OwnClientOptions = Omit<ConnectOptions, "nodes" | "fetch" | "direct" | "closeSignal">;
 
 export interface RunningNode {
   readonly name: string;
@@ -15,6 +18,9 @@ export interface RunningNode {
   readonly kv: Kv;
   /** Every key of the cluster, wherever it is stored. */
   readonly keys: ClusterKv;
+  /** Returns the client of "concord/client" for this node, without a network. `stop` closes its watches and mirrors. */
+  connect(options: OwnClientOptions & { readonly json: "text" }): Connection<Record<string, TextOrBytes>>;
+  connect<S = Record<string, unknown>>(options?: OwnClientOptions): Connection<S>;
   /** Runs a Redis command line such as `HSET user:7 name Ann`. Resolves with the reply, formatted as redis-cli prints it. */
   command(line: string): Promise<string>;
   /** Resolves when the first round with the peers has finished. The node serves clients from then on. */
