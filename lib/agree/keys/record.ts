@@ -96,7 +96,7 @@ export function revisionOfTag(clusterId: string, tag: string): number | undefine
   return Number.isSafeInteger(revision) && revision > 0 && tag === tagOf(clusterId, revision) ? revision : undefined;
 }
 
-/** Other tokens contain no dot, so clients can recognise these. */
+/** No other token begins with "agreed.", so clients can recognise these. */
 export function tokenOf(key: string, tag: string): string {
   return `agreed.${tag}.${crc32(key).toString(16)}`;
 }

@@ -21,13 +21,17 @@ export const ttl = v.pipe(
   v.transform(millisecondsOf),
 );
 
-export const touchTtl = v.pipe(
-  v.string(),
-  v.regex(/^(?:none|\d{1,10}(?:\.\d{1,9})?)$/, 'a number of seconds, such as 30 or 0.5, or "none"'),
-  v.check((text) => text === "none" || Number(text) > 0, "more than 0 seconds"),
-  v.description("Seconds from now until the value expires, or none for no expiry."),
-  v.transform((text) => (text === "none" ? undefined : millisecondsOf(text))),
-);
+const ttlOr = <const Word extends string>(word: Word, description: string) =>
+  v.pipe(
+    v.string(),
+    v.regex(new RegExp(`^(?:${word}|${SECONDS.source.slice(1, -1)})$`), `a number of seconds, such as 30 or 0.5, or "${word}"`),
+    v.check((text) => text === word || Number(text) > 0, "more than 0 seconds"),
+    v.description(description),
+    v.transform((text) => (text === word ? word : millisecondsOf(text))),
+  );
+
+export const putTtl = ttlOr("keep", "Seconds until the value expires, or keep for the deadline that the key has.");
+export const touchTtl = ttlOr("none", "Seconds from now until the value expires, or none for no expiry.");
 
 const count = (description: string) =>
   v.pipe(v.string(), v.regex(COUNT, "a number of nodes: 1 or more"), v.description(description), v.transform(Number));

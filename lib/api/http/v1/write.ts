@@ -17,7 +17,7 @@ import { conditionOf, etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { db, storedKey } from "./types/databases.ts";
-import { putTyped } from "./types/typed-put.ts";
+import { putAfterRead } from "./types/typed-put.ts";
 import { checkUtf8, contentTypeOf } from "../exchange/value.ts";
 
 const conditions = { "if-match": v.optional(schemas.ifMatch), "if-none-match": v.optional(schemas.ifNoneMatch) };
@@ -65,7 +65,13 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
     description:
       "Stores any bytes with any media type. application/json is validated, and is what the base protocol calls a value. With a Concord-Token, " +
       "only the values that the token covers are replaced, and newer ones stay as siblings. Without a token, all values on this node are replaced.",
-    query: { db, type: v.optional(putType), ttl: v.optional(schemas.ttl), w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
+    query: {
+      db,
+      type: v.optional(putType),
+      ttl: v.optional(schemas.putTtl),
+      w: v.optional(schemas.w, "1"),
+      token: v.optional(schemas.token),
+    },
     headers: {
       ...writeHeaders,
       "concord-changed": v.optional(changedParts),
@@ -86,10 +92,14 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
       checkUtf8(contentType, value);
       const token = query.token ?? headers["concord-token"];
       const parts = partsOf(headers["concord-changed"], value);
-      const operation: Put = { kind: "put", ...parts, key, value, contentType, token, ttlMs: query.ttl, condition };
-      if (type === undefined) return write(keyspace, operation, query, c);
-      if (parts !== undefined) throw new HttpError(400, "Concord-Changed implies the type, so type must be omitted", { field: "type" });
-      return respondTo(keyspace, operation, query, c, (inDb) => putTyped(deps, inDb, type, { copies: query.w, client: c.env.client }));
+      const keepsTtl = query.ttl === "keep";
+      const operation: Put = { kind: "put", ...parts, key, value, contentType, token, ttlMs: keepsTtl ? undefined : query.ttl, condition };
+      if (type === undefined && !keepsTtl) return write(keyspace, operation, query, c);
+      if (type !== undefined && parts !== undefined)
+        throw new HttpError(400, "Concord-Changed implies the type, so type must be omitted", { field: "type" });
+      return respondTo(keyspace, operation, query, c, (inDb) =>
+        putAfterRead(deps, inDb, { type, keepsTtl }, { copies: query.w, client: c.env.client }),
+      );
     },
   });
 
@@ -122,7 +132,7 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
     handle(c, { key, query, headers }) {
       rejectBody(c);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      return write(keyspace, { kind: "touch", key, ttlMs: query.ttl, condition }, query, c);
+      return write(keyspace, { kind: "touch", key, ttlMs: query.ttl === "none" ? undefined : query.ttl, condition }, query, c);
     },
   });
   return { write: put, remove, touch };

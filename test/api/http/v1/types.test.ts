@@ -75,6 +75,13 @@ async function checkTypes(t: ExecutionContext, node: TestNode, prefix: string, t
       await t.throwsAsync(store.put(key, VALUES[other], { type: other }), { code: "wrong-type" }, `${other} over ${type}`);
     await t.throwsAsync(store.changeMembers(key, { type: type === "set" ? "hash" : "set", remove: ["a"] }), { code: "wrong-type" });
     await t.throwsAsync(store.put(key, VALUES[type], { type, ifAbsent: true }), { code: "condition-failed" });
+    const deadline = await redis(`PEXPIRETIME ${key}`);
+    for (const token of [`&token=${(await store.read(key))!.token}`, ""]) {
+      const path = `/v1/kv/${encodeURIComponent(key)}?db=3&type=${type}&ttl=keep${token}`;
+      const request = { body: JSON.stringify(VALUES[type]), headers: { "content-type": "application/json" } };
+      t.is((await send(node.url, "PUT", path, request)).status, 200, path);
+      t.is(await redis(`PEXPIRETIME ${key}`), deadline, path);
+    }
     await store.put(key, VALUES[type], { type, token: (await store.read(key))!.token });
     await store.put(key, VALUES[type], { type });
     t.deepEqual(await store.get(key), VALUES[type]);
@@ -167,6 +174,10 @@ test.serial("agreed keys have their types, and a partial listing does without th
   await until("the prefix", async () => (await send(node.url, "GET", "/status")).text.includes('"state":"active"'), [node]);
   await checkTypes(t, node, "lock:", AGREED_TYPES);
   const store = clientOf(node);
+  const { token } = await store.put("lock:string", 2);
+  await store.put("lock:string", 3);
+  await t.throwsAsync(store.put("lock:string", 4, { type: "string", token }), { code: "condition-failed" }, "an outdated token");
+  await store.delete("lock:string");
   await t.throwsAsync(store.put("lock:l", ["a"], { type: "list" }), { code: "invalid", message: /cannot hold a list/ });
   await t.throwsAsync(store.changeMembers("lock:l", { type: "list", set: [{ value: "a" }] }), { code: "invalid" });
 
