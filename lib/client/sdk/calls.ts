@@ -30,8 +30,8 @@ import { createWatch } from "./watch.ts";
 
 type Headers = Record<string, string>;
 
-/** For calls that are built on `put`. */
-export type PutWithHeaders = PutOptions & { readonly headers?: Headers };
+/** For calls that are built on `put`. `keepsTtl` replaces `ttlMs`, except for a key that must be sent in a batch. */
+export type PutWithHeaders = PutOptions & { readonly headers?: Headers; readonly keepsTtl?: boolean };
 
 export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Calls<Record<string, unknown>> & ManyCalls {
   const unconfirmed = createUnconfirmed();
@@ -98,18 +98,22 @@ export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Ca
   return {
     get: async (key: string, options?: ReadOptions) => (await read(key, options))?.value as never,
     read: read as never,
-    async put(key, value, options = {}) {
+    async put(key, value, options: PutWithHeaders = {}) {
       // A batch cannot name a type, so such a key is refused below.
       if (needsKeyInBody(key) && options.type === undefined) {
         const [written] = await batch([{ ...options, op: "put", key, value }], options);
         return { copies: options.copies ?? 1, etag: undefined, ...written! };
       }
       const { contentType, body } = nodes.codec.encode(value, options.contentType);
-      const path = pathOf(key, "", { w: options.copies, ttl: secondsOf(options.ttlMs), type: options.type });
+      const path = pathOf(key, "", {
+        w: options.copies,
+        ttl: options.keepsTtl === true ? "keep" : secondsOf(options.ttlMs),
+        type: options.type,
+      });
       const request = (headers: Headers): NodeRequest => ({
         method: "PUT",
         path,
-        headers: { ...headers, ...(options as PutWithHeaders).headers, "content-type": contentType },
+        headers: { ...headers, ...options.headers, "content-type": contentType },
         body,
         signal: options.signal,
         accepted: [200],
@@ -277,9 +281,9 @@ function createUnconfirmed(): Unconfirmed {
 
 function isSameRequest(a: NodeRequest, b: NodeRequest): boolean {
   const [one, other] = [a, b].map(({ method, path, headers }) => JSON.stringify([method, path, headers]));
-  return one === other && a.body?.length === b.body?.length && (a.body === b.body || areSameBytes(a.body, b.body));
+  return one === other && (a.body === b.body || areSameBytes(a.body, b.body));
 }
 
-function areSameBytes(a: NodeRequest["body"], b: NodeRequest["body"]): boolean {
-  return a instanceof Uint8Array && b instanceof Uint8Array && a.every((byte, i) => byte === b[i]);
+export function areSameBytes(a: NodeRequest["body"], b: NodeRequest["body"]): boolean {
+  return a instanceof Uint8Array && b instanceof Uint8Array && a.length === b.length && a.every((byte, i) => byte === b[i]);
 }

@@ -72,6 +72,8 @@ export type {
   Session,
   SessionState,
   Sibling,
+  UpdateCalls,
+  UpdateOptions,
   Watch,
   WatchOptions,
   WatchState,

@@ -15,6 +15,8 @@ export type ClientErrorCode =
   | "refused"
   /** The reason in the signal of a lock that has expired or was removed. */
   | "lock-lost"
+  /** `update` would have replaced a concurrent value that its function has not seen. */
+  | "conflict"
   /** The remaining codes are the problem types of the HTTP API. */
   | "invalid"
   | "no-token"

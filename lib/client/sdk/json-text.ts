@@ -49,6 +49,12 @@ export function nameIn(slice: string): string {
   return JSON.parse(slice.slice(0, endOfString(slice, 0))) as string;
 }
 
+/** The JSON text of each property's value, by name. Empty unless the text is an object. */
+export function propertiesIn(json: string): Map<string, string> {
+  const slices = json.trimStart().startsWith("{") ? slicesOf(json) : [];
+  return new Map(slices.map((slice) => [nameIn(slice), slice.slice(slice.indexOf(":", endOfString(slice, 0)) + 1).trimStart()]));
+}
+
 const VALUE = '"value"';
 
 /** Replaces the value of each "value" property with a string that contains its JSON text. Nested ones stay part of the outer text. */

@@ -4,9 +4,11 @@
  * A schema maps keys to value types: `connect<{ config: Config; [user: `user/${string}`]: User }>(…)`. It exists only at compile time;
  * stored values are not validated against it.
  */
-import type { ClientError } from "./error.ts";
 import type { Fetch } from "./exchange.ts";
+import type { Lock, LockOptions } from "./lock-types.ts";
 import type { KeyType, MemberCalls } from "./member-types.ts";
+
+export type { Lock, LockOptions };
 
 export interface ConnectOptions {
   /** Base URLs of nodes in one cluster, nearest first, such as `http://localhost:8001`. Include the path of a mounted node. */
@@ -17,7 +19,7 @@ export interface ConnectOptions {
   readonly database?: number | undefined;
   /** Timeout per request and node. Default: 10,000, because a node may wait 5 s for replicas and 5 s to contact its peers. */
   readonly timeoutMs?: number | undefined;
-  /** Default: the global `fetch`. Pass the `fetch` of an embedded node to bypass the network. */
+  /** Default: the global `fetch`. */
   readonly fetch?: Fetch | undefined;
   /**
    * In a partitioned cluster, sends a request about one key straight to a node that holds it, even if `nodes` does not list that node.
@@ -99,7 +101,7 @@ export interface DeleteManyOptions extends CopiesOptions {
 }
 
 export interface ConditionOptions extends CopiesOptions {
-  /** Write only if the key has this ETag. Checked only on the node that accepts the write. */
+  /** Write only if the key has this ETag. Checked only on the node that accepts the write. Undefined is no condition: see `update()`. */
   readonly ifMatch?: string;
   /** Write only if the key does not exist. Checked only on the node that accepts the write. */
   readonly ifAbsent?: boolean;
@@ -127,6 +129,11 @@ export interface IncrementOptions extends ConditionOptions {
 export interface PartOptions extends CopiesOptions {
   /** Time to live of the whole value in milliseconds. Default: keep the current expiry. */
   readonly ttlMs?: number | undefined;
+}
+
+export interface UpdateOptions extends PartOptions, Pick<PutOptions, "contentType" | "type"> {
+  /** After this many tries that other writes have overtaken, the call rejects with `condition-failed`. Default: 100. */
+  readonly triesMax?: number | undefined;
 }
 
 export interface ListOptions extends CallOptions {
@@ -495,6 +502,18 @@ export interface PartCalls<S> {
   patch<const K extends Key<S>>(key: K, changes: PatchOf<S[K]>, options?: PartOptions): Promise<boolean>;
 }
 
+export interface UpdateCalls<S> {
+  /**
+   * Calls `change` with the value, or with undefined if the key is missing, and stores and returns its result. If another write comes in
+   * between, `change` is called again. The expiry and the media type stay. Rejects with `conflict` instead of replacing a hidden value.
+   */
+  update<T = Unset, const K extends Key<S> = Key<S>>(
+    key: K,
+    change: NoInfer<(value: Value<S, K, T> | undefined) => Value<S, K, T> | undefined | Promise<Value<S, K, T> | undefined>>,
+    options?: UpdateOptions,
+  ): Promise<Value<S, K, T> | undefined>;
+}
+
 export interface ConflictCalls<S> {
   /** Returns the key's distinct concurrent values, starting with the one that `get` returns. Empty if there is no conflict. */
   siblings<T = Unset, const K extends Key<S> = Key<S>>(key: K, options?: CallOptions): Promise<readonly Sibling<Value<S, K, T>>[]>;
@@ -517,7 +536,7 @@ export interface ConflictCalls<S> {
 
 /** A client for one cluster, as returned by `connect()`. `S` is the optional schema that maps keys to value types. */
 export interface Connection<S = Record<string, unknown>>
-  extends Calls<S>, ManyCalls<S>, PartCalls<S>, ConflictCalls<S>, MemberCalls<Key<S>> {
+  extends Calls<S>, ManyCalls<S>, PartCalls<S>, UpdateCalls<S>, ConflictCalls<S>, MemberCalls<Key<S>> {
   /** Returns a client for another database, from 0 to 15, that shares this one's nodes. */
   database<Other = S>(database: number): Connection<Other>;
   /** Counts keys without reading their values. */
@@ -549,27 +568,7 @@ export interface Connection<S = Record<string, unknown>>
   session(state?: SessionState): Session<S>;
 }
 
-export interface LockOptions {
-  /** How long the lock outlives a holder that has stopped renewing it. Default: 10,000. */
-  readonly ttlMs?: number | undefined;
-  /** How long to wait while another client holds the lock; 0 tries once. Default: no limit. */
-  readonly waitMs?: number | undefined;
-  /** Stops waiting. It has no effect once the lock is held. */
-  readonly signal?: AbortSignal | undefined;
-  /** Called after each attempt that did not get the lock. */
-  readonly onWait?: ((why: ClientError) => void) | undefined;
-}
-
-export interface Lock {
-  /** Greater for each later holder. Send it to the resource, and let that reject numbers below the greatest it has seen. */
-  readonly fence: number;
-  /** Aborted when the lock is lost, with a ClientError whose code is `lock-lost`. */
-  readonly signal: AbortSignal;
-  /** Stops the renewal and frees the lock. Resolves with false if it had been lost. If no node answers, the lock expires by itself. */
-  release(): Promise<boolean>;
-}
-
-export interface Session<S = Record<string, unknown>> extends Calls<S>, ManyCalls<S>, PartCalls<S> {
+export interface Session<S = Record<string, unknown>> extends Calls<S>, ManyCalls<S>, PartCalls<S>, UpdateCalls<S> {
   /** Returns the session's state as a JSON-serializable object. Pass it to `session()` to resume, for example in another process. */
   save(): SessionState;
 }

@@ -1,10 +1,10 @@
-/** Stub servers, ports on which nothing listens, and a node that can refuse a token. */
+/** Stub servers, ports on which nothing listens, a node that can refuse a token, and a check for every mode. */
 import { writeFile } from "node:fs/promises";
 import { createServer, type IncomingMessage, type RequestListener } from "node:http";
 import type { ExecutionContext } from "ava";
 import type { Fetch } from "../../../lib/client/sdk/connect.ts";
-import { startTestNode } from "../../support/nodes.ts";
-import { connect } from "../../support/patience.ts";
+import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { connect, PATIENCE_MS } from "../../support/patience.ts";
 import { serveDuring } from "../../support/ports.ts";
 import { clusterKeyFile, READ_TOKEN, TOKEN_LINES, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 
@@ -46,4 +46,24 @@ export async function startWithRevocableToken(t: ExecutionContext) {
     restrict: () => writeFile(file, `rw ${WRITE_TOKEN}\nmetrics ${READ_TOKEN}\n`),
     restore: () => writeFile(file, TOKEN_LINES),
   };
+}
+
+/** Concurrent updates through these nodes must all count, in a value and in a hash, keep the deadline, and reach a mirror. */
+export async function checkUpdates(t: ExecutionContext, nodes: readonly TestNode[], prefix: string): Promise<void> {
+  type Schema = Record<string, { n: number }>;
+  const stores = nodes.flatMap((node) => [
+    connect<Schema>({ nodes: [node.url], direct: false }),
+    node.connect<Schema>({ timeoutMs: PATIENCE_MS }),
+  ]);
+  const mirror = stores.at(-1)!.mirror({ prefix });
+  await mirror.ready;
+  for (const type of ["string", "hash"] as const) {
+    const key = `${prefix}updated-${type}`;
+    await stores[0]!.update(key, () => ({ n: 0 }), { type, ttlMs: 600_000 });
+    const deadline = await nodes[0]!.command(`PEXPIRETIME ${key}`);
+    await Promise.all(Array.from({ length: 8 }, (_, at) => stores[at % stores.length]!.update(key, (old) => ({ n: old!.n + 1 }))));
+    t.like(await stores[0]!.read(key), { value: { n: 8 }, type, siblings: 1 });
+    t.is(await nodes[0]!.command(`PEXPIRETIME ${key}`), deadline);
+    await until("the mirror has the last value", () => mirror.get(key)?.n === 8, nodes);
+  }
 }

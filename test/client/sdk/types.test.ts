@@ -87,6 +87,12 @@ export async function compiled(): Promise<void> {
     is<"put" | "delete" | "expire" | "reset" | "caught-up">()(event.kind, true);
     if (event.kind === "put") is<User>()(event.value, true);
   }
+  is<User | undefined>()(await typed.update("user/ada", (old) => ({ name: old?.name ?? "Ada" })), true);
+  is<number | undefined>()(await store.update<number>("k", async (count = 0) => count + 1), true);
+  // @ts-expect-error -- the key may be missing
+  await typed.session().update("user/ada", (old) => ({ name: old.name }));
+  // @ts-expect-error -- wrong value type for this key
+  await typed.update("user/ada", () => ({ dark: true }));
   const users = typed.mirror({ prefix: "user/" });
   is<User | undefined>()(users.get("user/ada"), true);
   for (const [key, value] of users) await typed.put(key, value);

@@ -73,6 +73,7 @@ test("every write call refuses what JSON would lose, and stores nothing", async 
       () => store.remove("set", [value]),
       () => store.patch("record", { value }),
       () => store.patch("record", value as object),
+      () => store.update("k", () => value),
       () => client.put("k", value as never),
     ];
     for (const write of writes) await t.throwsAsync(write, { code: "invalid", message }, String(write));

@@ -1,0 +1,133 @@
+/**
+ * `update`: reads a value, changes it, and writes it back if it is still the same.
+ *
+ * The write has the read's ETag as its condition, so it fails on any node that holds another version. It also has the read's version token,
+ * so that only the edited members of a collection are written, and merge with edits on other nodes.
+ */
+import { areSameBytes, createCalls } from "./calls.ts";
+import { createConflictCalls, showingFirstValue } from "./conflicts.ts";
+import { ClientError } from "./error.ts";
+import { propertiesIn, slicesOf } from "./json-text.ts";
+import type { Nodes } from "./nodes.ts";
+import { timeLeft } from "./parts.ts";
+import type { SessionMemory } from "./session.ts";
+import { pause } from "./signals.ts";
+import type { Found, Sibling, UpdateCalls, UpdateOptions } from "./types.ts";
+import { AS_TEXT, type TextOrBytes, type ValueCodec } from "./value.ts";
+
+/** A try fails only because another write has succeeded, so this many concurrent updates all get through. */
+const TRIES_MAX = 100;
+
+/** The pause is random, up to a limit that doubles. */
+const PAUSE_MS = 5;
+const PAUSE_MS_MAX = 500;
+
+type Change = (value: unknown) => unknown;
+
+export function createUpdate(nodes: Nodes, memory?: SessionMemory): UpdateCalls<Record<string, unknown>>["update"] {
+  // Work on JSON text, so that untouched parts stay exactly as they were written.
+  const exact = { ...nodes, codec: AS_TEXT };
+  const store = createCalls(showingFirstValue(exact), memory);
+  const conflicts = createConflictCalls(exact, store);
+
+  return async (key, change, { triesMax = TRIES_MAX, ...options }: UpdateOptions = {}) => {
+    const { signal = new AbortController().signal, copies = 1, ttlMs } = options;
+    for (let tries = 1; ; tries++) {
+      const requestedMs = performance.now();
+      const found = await store.read<TextOrBytes>(key, { signal });
+      const { value, body, contentType } = await changed(nodes.codec, found, change as Change, options.contentType);
+      if (body === undefined) return undefined;
+      const isSame = found?.contentType === contentType && areSameBytes(bytesOf(found.value), bytesOf(body));
+      if (isSame && copies === 1 && ttlMs === undefined) return value as never;
+      const alternatives = found !== undefined && found.siblings > 1 ? await conflicts.siblings<TextOrBytes>(key, { signal }) : [];
+      if (alternatives.length > 0 && replacesHidden(found!, body, alternatives))
+        throw new ClientError("conflict", `${JSON.stringify(key)} has a conflict, whose hidden value would be lost; call resolve first`);
+      const condition = found === undefined ? { ifAbsent: true } : { ifMatch: found.etag, token: found.token };
+      const expiry = ttlMs === undefined && { keepsTtl: found !== undefined, ttlMs: timeLeft(found?.expiresInMs, requestedMs) };
+      try {
+        await store.put(key, body, { ...options, ...condition, ...expiry, contentType });
+        return value as never;
+      } catch (error) {
+        // A browser may have resent the write, whose condition then fails against its own first copy.
+        if (!(error instanceof ClientError) || error.code !== "condition-failed" || error.mayBeStored) throw error;
+        const message = `others have changed ${JSON.stringify(key)} during ${tries} tries, and nothing was written; try again later`;
+        if (!(tries < triesMax)) throw new ClientError("condition-failed", message, { cause: error });
+      }
+      await pause(Math.random() * Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** tries), signal);
+    }
+  };
+}
+
+/** Calls `change` with the value as the application represents it. `body` is undefined if a missing key is to stay missing. */
+async function changed(codec: ValueCodec, found: Found<TextOrBytes> | undefined, change: Change, givenType = found?.contentType) {
+  // The bytes are a copy, which `change` may alter in place.
+  const value = await change(found && codec.decode(bytesOf(found.value).slice(), found.contentType));
+  if (value === undefined && found === undefined) return { value, body: undefined, contentType: "" };
+  if (value === undefined) throw new ClientError("invalid", "the function of update has returned undefined; return the new value");
+  const { body, contentType } = codec.encode(value, givenType);
+  const wasParsed = typeof found?.value === "string" && typeof body === "string" && contentType === found.contentType;
+  return { value, body: wasParsed ? withOriginalParts(found.value, body) : body, contentType };
+}
+
+function bytesOf(value: TextOrBytes): Uint8Array<ArrayBuffer> {
+  return typeof value === "string" ? new TextEncoder().encode(value) : value;
+}
+
+/** The contested fields of a hash or a sorted set keep their hidden values unless they are written. Any other write replaces them. */
+function replacesHidden(found: Found<TextOrBytes>, body: TextOrBytes, alternatives: readonly Sibling<TextOrBytes>[]): boolean {
+  if (!alternatives.every(({ type }) => type === found.type && (type === "hash" || type === "zset"))) return true;
+  const fieldsOf = (json: TextOrBytes) => propertiesIn(typeof json === "string" ? json : new TextDecoder().decode(json));
+  const [before, after] = [fieldsOf(found.value), fieldsOf(body)];
+  const isWritten = (name: string): boolean => after.get(name) !== before.get(name);
+  return alternatives.some(({ value }) => [...fieldsOf(value)].some(([name, text]) => text !== before.get(name) && isWritten(name)));
+}
+
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+/** JavaScript holds every number of up to 15 digits. */
+const EXACT_CHARS_MAX = 15;
+
+/**
+ * Undoes what parsing has done to `before`, such as turning 1.0 into 1, and rounding 2^53 + 1. Unchanged properties and elements get their
+ * old text back. So does a rounded number that has moved, or whose element has changed.
+ */
+function withOriginalParts(before: string, after: string): string {
+  if (reparsed(before) === before) return after;
+  const longNumbers = byReparsed(
+    before.match(STRING_OR_NUMBER)?.filter((token) => token[0] !== '"' && token.length > EXACT_CHARS_MAX) ?? [],
+  );
+  const restoreNumber = (token: string): string => {
+    const [original = token, other] = longNumbers.get(token) ?? [];
+    if (other === undefined) return original;
+    throw new ClientError(
+      "invalid",
+      `JavaScript cannot tell ${original} from ${other} in this value; connect with json: "text" to update it`,
+    );
+  };
+  const restore = (old: string | undefined, text: string): string => {
+    if (old !== undefined && reparsed(old) === text) return old;
+    if (old?.[0] === "{" && text[0] === "{") {
+      const properties = propertiesIn(old);
+      return `{${Array.from(propertiesIn(text), ([name, part]) => `${JSON.stringify(name)}:${restore(properties.get(name), part)}`).join(",")}}`;
+    }
+    if (old?.[0] !== "[" || text[0] !== "[") return text.replace(STRING_OR_NUMBER, restoreNumber);
+    const elements = byReparsed(slicesOf(old));
+    const restored = slicesOf(text).map((part) => {
+      const [equal, other] = elements.get(part) ?? [];
+      return restore(other === undefined ? equal : undefined, part);
+    });
+    return `[${restored.join(",")}]`;
+  };
+  return restore(before.trim(), after);
+}
+
+function reparsed(json: string): string {
+  return JSON.stringify(JSON.parse(json));
+}
+
+/** Groups the texts that JavaScript cannot tell apart. */
+function byReparsed(texts: readonly string[]): Map<string, Set<string>> {
+  const groups = new Map<string, Set<string>>();
+  for (const text of texts) groups.set(reparsed(text), (groups.get(reparsed(text)) ?? new Set<string>()).add(text));
+  return groups;
+}
