@@ -4,16 +4,18 @@
  *
  * Only nodes send them. The argument after the key and the reply are JSON.
  */
+import { createHash } from "node:crypto";
 import { groupsOf } from "../../../core/collections/groups/group.ts";
-import { END, idPrefixOf } from "../../../core/collections/ids.ts";
-import { BINARY_MARK, bytesOfText, textOfBytes } from "../../../core/collections/member-json.ts";
-import { sortKey, type Span } from "../../../core/collections/source.ts";
+import { END, idOf, idPrefixOf } from "../../../core/collections/ids.ts";
+import { BINARY_MARK, bytesOfText, memberOfJson, textOfBytes, valueJson } from "../../../core/collections/member-json.ts";
+import { sortKey, type Held, type Span } from "../../../core/collections/source.ts";
 import { decodeFields, formatStreamId, HEAD_NAME } from "../../../core/collections/stream-records.ts";
 import { idOfRecord, Stream } from "../../../core/collections/stream.ts";
 import { sourceIn } from "../../../core/collections/view.ts";
 import { GROUP_MARK } from "../../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Collection, CollectionMember, CollectionType, MemberChange } from "../../../core/interface/collections.ts";
+import { jsonDepthMax, validateJson } from "../../../core/json/json.ts";
 import { cardinalityOf } from "../binary/hyperloglogs.ts";
 import { ONE_KEY, type Command, type CommandContext } from "../command.ts";
 import { parseGlob, type Glob } from "../glob.ts";
@@ -34,6 +36,11 @@ export interface MemberFields {
   readonly fields?: readonly string[] | undefined;
   /** In seconds. */
   readonly expiresIn?: number | undefined;
+  /** Only in a change: the field whose deadline this one gets. */
+  readonly expiresWith?: string | undefined;
+  /** How the value, or a set's element, is written as JSON. Without it, it is bytes, as from a Redis client. */
+  readonly format?: "string" | "json" | undefined;
+  readonly etag?: string | undefined;
 }
 
 export interface PageRequest {
@@ -43,6 +50,8 @@ export interface PageRequest {
   /** The `next` of an earlier page. */
   readonly after: string | undefined;
   readonly details: boolean;
+  /** Only the member with this name, or the list element with this id. */
+  readonly member?: string | undefined;
 }
 
 interface Members {
@@ -69,6 +78,8 @@ export interface ChangeRequest {
   readonly set: readonly MemberFields[];
   readonly remove: readonly string[];
   readonly end?: "left" | "right";
+  /** The ETags that members must have. One without an ETag must be missing. */
+  readonly expect?: readonly { readonly member: string; readonly etag?: string | undefined }[] | undefined;
 }
 
 export interface ChangeResult {
@@ -87,6 +98,9 @@ const PAGE_BYTES_MAX = 1024 * 1024;
 export const READ_MEMBERS = jsonCommand("READMEMBERS", "read", "Returns a page of members", readPage);
 
 export const CHANGE_MEMBERS = jsonCommand("CHANGEMEMBERS", "change", "Removes and sets members", change);
+
+/** For a request with `expect`, `format` or `expiresWith`. Nodes up to 0.13.0 would ignore those, but refuse this name. */
+export const EDIT_MEMBERS = { ...CHANGE_MEMBERS, name: "EDITMEMBERS" };
 
 /** An error's first word is its code, which would otherwise be lost between nodes. */
 function jsonCommand<Request>(
@@ -151,7 +165,8 @@ function membersOf(collection: Collection, request: PageRequest, nowMs: number):
     if (members.length >= request.limit || examined >= EXAMINED_MAX || bytes >= PAGE_BYTES_MAX)
       return { count, members, examined: glob && examined, next: `${type} ${last}` };
     const fields = fieldsOf(type, member, nowMs);
-    if (glob?.matches(fields.name ?? fields.value ?? fields.id!) !== false) members.push(fields);
+    if (glob?.matches(fields.name ?? fields.value ?? fields.id!) !== false)
+      members.push(request.details && type !== "stream" ? { ...fields, format: formatOf(member), etag: etagOf(type, member) } : fields);
     examined++;
     bytes += bytesOfMember(member);
     last = sortKey(span.by, member);
@@ -159,7 +174,22 @@ function membersOf(collection: Collection, request: PageRequest, nowMs: number):
   return { count, members, examined: glob && examined };
 }
 
-function spanOf(type: CollectionType, { after, reverse }: PageRequest, glob: Glob | undefined): Span {
+function formatOf({ json }: CollectionMember): MemberFields["format"] {
+  return json === undefined ? undefined : json.startsWith('"') ? "string" : "json";
+}
+
+/** A hash of the content, because the members of a whole value share their dots. The count of dots reveals a hidden concurrent value. */
+function etagOf(type: CollectionType, member: Held): string {
+  const content = `${member.origin?.dots.length ?? 1} ${member.expiresAtMs} ${valueJson(type, member)}`;
+  return createHash("sha256").update(content).digest().toString("base64url", 0, 8);
+}
+
+function spanOf(type: CollectionType, { after, reverse, member }: PageRequest, glob: Glob | undefined): Span {
+  if (member !== undefined) {
+    if (type === "stream") throw new ConcordError("invalid", "a stream's record is found with match, and not with member");
+    const id = idOf(type, bytesOfText(member));
+    return { by: "name", from: id, to: `${id}\0`, reverse };
+  }
   const all: Span = { ...rangeOf(type, glob), reverse };
   if (after === undefined) return all;
   if (!after.startsWith(`${type} `)) throw new ConcordError("invalid", "the key's type has changed since the last page; start again");
@@ -210,9 +240,24 @@ async function change(store: CommandContext, key: Buffer, request: ChangeRequest
 }
 
 async function changeMembers(draft: CommandContext, key: Buffer, request: ChangeRequest): Promise<ChangeResult> {
+  const { type, expect = [] } = request;
+  const value = draft.values.get(key);
+  const held = value && draft.values.collectionIn(keyOf(key), value);
+  const find = (name: string): Held | undefined => held && sourceIn(held).get(idOf(type, bytesOfText(name)));
+  for (const { member, etag } of expect) {
+    const found = find(member);
+    if ((found && etagOf(type, found)) !== etag)
+      throw new ConcordError("condition-failed", `the member ${JSON.stringify(member)} has changed since it was read`);
+  }
+  const ttlOf = ({ name, expiresIn, expiresWith }: MemberFields): number | "keep" | undefined => {
+    if (expiresWith === undefined) return expiresIn && expiresIn * 1000;
+    if (expiresWith === name && !request.remove.includes(name)) return "keep";
+    const expiresAtMs = find(expiresWith)?.expiresAtMs ?? 0;
+    return expiresAtMs === 0 ? undefined : Math.max(1, expiresAtMs - draft.nowMs());
+  };
   const removals = request.remove.map((name): MemberChange => ({ kind: "remove", name: bytesOfText(name) }));
-  const additions = request.set.map((member) => additionOf(member, request));
-  const { count, outcomes } = await writeMembers(draft, request.type, key, [...removals, ...additions]);
+  const additions = request.set.map((member) => additionOf(member, request, ttlOf(member)));
+  const { count, outcomes } = await writeMembers(draft, type, key, [...removals, ...additions]);
   const existed = outcomes.map(({ before }) => before !== undefined);
   // Writing to the position of a popped element would bring it back.
   const gone = request.set.find(({ id }, at) => id !== undefined && !existed[removals.length + at]);
@@ -221,11 +266,22 @@ async function changeMembers(draft: CommandContext, key: Buffer, request: Change
   return { count, added: existed.slice(removals.length).filter((was) => !was).length, removed };
 }
 
-function additionOf({ name, id, value = "", score = 0, expiresIn }: MemberFields, { end = "right" }: ChangeRequest): MemberChange {
+function additionOf(member: MemberFields, { type, end = "right" }: ChangeRequest, ttlMs: number | "keep" | undefined): MemberChange {
+  const { name, id, value = "", score = 0, format } = member;
+  const json = format && jsonOf(type === "set" ? name! : value, format);
   const place = name ?? id;
-  if (place === undefined) return { kind: "push", end, value: bytesOfText(value) };
+  if (place === undefined) return { kind: "push", end, value: bytesOfText(value), json };
+  if (type === "set" && json !== undefined) return { kind: "set", name: memberOfJson(type, "", json).name, json };
   const number = typeof score === "number" ? score : Number(score.replace("inf", "Infinity"));
-  return { kind: "set", name: bytesOfText(place), value: bytesOfText(value), score: number, ttlMs: expiresIn && expiresIn * 1000 };
+  return { kind: "set", name: bytesOfText(place), value: bytesOfText(value), score: number, json, ttlMs };
+}
+
+/** Throws `invalid`. */
+function jsonOf(text: string, format: "string" | "json"): string {
+  // The collection's own JSON adds one level.
+  const checked = validateJson(format === "string" ? JSON.stringify(text) : text, { depthMax: jsonDepthMax - 1 });
+  if (!checked.ok) throw new ConcordError("invalid", `the member is not JSON: ${checked.problem}. Put a string in quotes`);
+  return checked.text;
 }
 
 async function changeRecords(draft: CommandContext, key: Buffer, { set, remove }: ChangeRequest): Promise<ChangeResult> {

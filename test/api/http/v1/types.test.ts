@@ -108,8 +108,24 @@ async function checkTypes(t: ExecutionContext, node: TestNode, prefix: string, t
   } as const;
   t.deepEqual(await store.changeMembers(hash, changes), { count: 2, added: 1, removed: 1 });
   t.deepEqual(await inPages(store, hash, { limit: 1 }), [...changes.set]);
+  await checkConditions(t, node, `/v1/collections/${encodeURIComponent(hash)}?db=3`);
+  t.deepEqual(await store.get(hash), { b: "4", c: true });
   t.is(await store.deleteMany({ prefix }), types.length);
   t.is(await store.memberPage(hash), undefined);
+}
+
+/** For a hash with the fields b and c. */
+async function checkConditions(t: ExecutionContext, { url }: TestNode, path: string): Promise<void> {
+  const read = async (member: string) => (await send(url, "GET", `${path}&details&member=${member}`)).json.members;
+  const statusOf = async (set: object, expect: object) =>
+    (await send(url, "POST", path, { body: JSON.stringify({ type: "hash", set: [set], expect: [expect] }) })).status;
+  const [[b], [c]] = [await read("b"), await read("c")];
+  t.deepEqual(await read("a"), []);
+  t.is(await statusOf({ name: "b", value: "4", format: "string" }, { member: "b", etag: b.etag }), 200);
+  t.is(await statusOf({ name: "b", value: "stale" }, { member: "b", etag: b.etag }), 412);
+  t.is(await statusOf({ name: "b", value: "exists" }, { member: "b" }), 412);
+  t.is(await statusOf({ name: "c", value: "true", format: "json" }, { member: "c", etag: c.etag }), 200, "another field has changed");
+  t.like([...(await read("b")), ...(await read("c"))], [{ format: "string" }, { format: "json" }]);
 }
 
 async function checkOrderedMembers(t: ExecutionContext, node: TestNode, prefix: string, copies: number): Promise<void> {
@@ -340,6 +356,9 @@ test.serial("bad input is refused with its field, and writes nothing", async (t)
     ["POST /v1/collections/k", '{"type":"list","remove":["no id"]}', 400],
     ["POST /v1/collections/k", JSON.stringify({ type: "set", remove: Array(1_001).fill("a") }), 413, "body"],
     ["POST /v1/collections/k", JSON.stringify({ type: "set", set: [{ name: "a".repeat(2 << 20) }] }), 413],
+    ["POST /v1/collections/k", '{"type":"list","set":[{"value":"{","format":"json"}]}', 400],
+    ["POST /v1/collections/k", '{"type":"hash","set":[{"name":"a","value":"","expiresIn":1,"expiresWith":"a"}]}', 400, "set[0]"],
+    ["POST /v1/collections/k", '{"type":"stream","remove":["1-0"],"expect":[]}', 400, "expect"],
     ["POST /v1/collections/k?w=2", '{"type":"set","set":[{"name":"a"}]}', 400, "w"],
   ];
   for (const [request, body, status, field] of cases) {

@@ -5,6 +5,7 @@ import { isLinearizable } from "../../../../core/interface/remote.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import {
   CHANGE_MEMBERS,
+  EDIT_MEMBERS,
   READ_MEMBERS,
   type ChangeRequest,
   type ChangeResult,
@@ -38,26 +39,38 @@ const fields = v.pipe(
   v.check(({ length }) => length > 0 && length % 2 === 0, "names and values in turn, at least one pair"),
   v.description("A record's names and values, in turn."),
 );
+const format = v.optional(
+  v.pipe(v.picklist(["string", "json"]), v.description("The value, or a set's element, is a JSON string, or the text of other JSON.")),
+);
+const expiresWith = v.optional(v.pipe(text, v.description("Keeps the deadline that this field has before the change.")));
+const expect = v.optional(
+  v.pipe(
+    v.array(v.strictObject({ member: text, etag: v.optional(text) })),
+    v.maxLength(CHANGES_MAX),
+    v.description("Responds with 412 unless these members, by name or id, have these ETags. One without an ETag must be missing."),
+  ),
+);
+const field = v.pipe(
+  v.strictObject({ name: text, value: text, format, expiresIn: v.optional(seconds), expiresWith }),
+  v.check((one) => one.expiresIn === undefined || one.expiresWith === undefined, "either expiresIn or expiresWith"),
+);
 
-function changeOf<const Type extends string, const Member extends v.ObjectEntries>(
-  type: Type,
-  member: Member,
-  name: v.GenericSchema<string>,
-) {
-  return { type: v.literal(type), set: v.optional(v.array(v.strictObject(member)), []), remove: v.optional(v.array(name), []) };
+function changeOf<const Type extends string, Member extends v.GenericSchema>(type: Type, member: Member, name: v.GenericSchema<string>) {
+  return { type: v.literal(type), set: v.optional(v.array(member), []), remove: v.optional(v.array(name), []) };
 }
 
 const changeBody = v.variant(
   "type",
   [
-    v.strictObject(changeOf("hash", { name: text, value: text, expiresIn: v.optional(seconds) }, text)),
-    v.strictObject(changeOf("set", { name: text }, text)),
-    v.strictObject(changeOf("zset", { name: text, score }, text)),
+    v.strictObject({ ...changeOf("hash", field, text), expect }),
+    v.strictObject({ ...changeOf("set", v.strictObject({ name: text, format }), text), expect }),
+    v.strictObject({ ...changeOf("zset", v.strictObject({ name: text, score }), text), expect }),
     v.strictObject({
-      ...changeOf("list", { id: v.optional(text), value: text }, text),
+      ...changeOf("list", v.strictObject({ id: v.optional(text), value: text, format }), text),
+      expect,
       end: v.optional(v.picklist(["left", "right"]), "right"),
     }),
-    v.strictObject(changeOf("stream", { id: v.optional(recordId), fields }, recordId)),
+    v.strictObject(changeOf("stream", v.strictObject({ id: v.optional(recordId), fields }), recordId)),
   ],
   `the type is one of ${COLLECTION_TYPES.join(", ")}`,
 );
@@ -69,7 +82,7 @@ const page = v.object({
   type: schemas.keyType,
   count: v.pipe(v.number(), v.description("How many members the key has in all.")),
   members: v.pipe(
-    v.array(v.partial(v.object({ name: text, id: text, value: text, score, fields, expiresIn: seconds }))),
+    v.array(v.partial(v.object({ name: text, id: text, value: text, score, fields, expiresIn: seconds, format, etag: text }))),
     v.description("A hash has name and value, a set name, a zset name and score, a list id and value, and a stream id and fields."),
   ),
   examined: v.optional(v.pipe(v.number(), v.description("With match: how many members this request has compared with it."))),
@@ -106,18 +119,19 @@ export function createReadMembers({ commands }: OperationDeps): Operation {
       match: v.optional(
         schemas.pattern("Only members whose name matches, in the order of names; in a list the value, and in a stream the id."),
       ),
-      details: v.optional(schemas.flag("Adds a HyperLogLog's count, or a stream's consumer groups."), "false"),
+      member: v.optional(v.pipe(text, v.description("Only the member with this name, or the list element with this id."))),
+      details: v.optional(schemas.flag("Adds each member's etag and format, a HyperLogLog's count, or a stream's groups."), "false"),
     },
     headers: {},
     responses: { 200: { description: "A page. Even if it is short, follow the cursor.", content: { "application/json": page } } },
     errorStatuses: [400, 404, 503],
     example: "curl 'localhost:8001/v1/collections/scores?limit=10&reverse'",
     async handle(c, { key, query }) {
-      const { limit, reverse, details } = query;
+      const { limit, reverse, details, member } = query;
       const stored = storedKey(query.db, key);
       const match = query.match?.pattern;
       const scope = JSON.stringify(["members", stored, reverse, match]);
-      const request: PageRequest = { limit, reverse, match, details, after: query.cursor && decodeCursor(query.cursor, scope) };
+      const request: PageRequest = { limit, reverse, match, details, member, after: query.cursor && decodeCursor(query.cursor, scope) };
       const found = await run<MemberPage | null>(commands, READ_MEMBERS, stored, request);
       if (found === null) throw new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
       const { type, count, members, examined, next, tag, token, siblings, cardinality, groups } = found;
@@ -146,11 +160,17 @@ export function createChangeMembers({ commands, bodies, members }: OperationDeps
       // etcd has stored a write on a majority when it answers.
       const copies = isLinearizable(commands.keyspace.sources.of(stored)) ? 1 : query.w;
       if (copies > nodes) throw new HttpError(400, `w is ${copies}, but this node knows of only ${nodes}`, { field: "w" });
-      // A removal, or a change of a list's element, acts on the members that the holder has. The check merges them from a quorum.
-      if (copies > 1 && (request.remove.length > 0 || (request.type === "list" && request.set.some((member) => "id" in member))))
+      const isEdit = request.expect !== undefined || request.set.some((member) => "format" in member || "expiresWith" in member);
+      // An edit, a removal, or a change of a list's element acts on the members that the holder has. The check merges them from a quorum.
+      if (copies > 1 && (isEdit || request.remove.length > 0 || (request.type === "list" && request.set.some((member) => "id" in member))))
         await commands.keyspace.write([{ kind: "check", key: stored }], { copies, client: c.env.client });
       const sinceMs = performance.now();
-      const result = await run<ChangeResult>({ ...commands, client: c.env.client }, CHANGE_MEMBERS, stored, request);
+      const result = await run<ChangeResult>(
+        { ...commands, client: c.env.client },
+        isEdit ? EDIT_MEMBERS : CHANGE_MEMBERS,
+        stored,
+        request,
+      );
       if (copies > 1) await awaitCopies(commands, stored, copies, sinceMs);
       return json(c, { key, type: request.type, ...result });
     },
@@ -181,7 +201,7 @@ async function run<Result>(commands: CommandContext, command: Command, key: stri
 function problemOf({ message }: CommandError, { name }: Command): HttpError {
   if (message.endsWith(`does not know ${name}`)) {
     const hint = "Meanwhile use /v1/kv, or a Redis client.";
-    return new HttpError(502, "the node that stores the key runs a version without /v1/collections; upgrade it", { hint });
+    return new HttpError(502, "the node that stores the key runs a version without this use of /v1/collections; upgrade it", { hint });
   }
   const word = message.slice(0, message.indexOf(" "));
   const kind = Object.hasOwn(PROBLEM_KINDS, word) ? (word as ProblemName) : "invalid";
