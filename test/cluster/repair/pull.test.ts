@@ -47,7 +47,7 @@ test("a delta repair requests the unseen writes and ends with the peer's context
   t.is(run(pull, b), "joined");
   t.deepEqual(stateOf(a), stateOf(b));
   const { kind, entriesIn, dropped } = pull.counts;
-  t.deepEqual({ kind, entriesIn, dropped }, { kind: "delta", entriesIn: 2, dropped: 0 });
+  t.deepEqual({ kind, entriesIn, dropped }, { kind: "delta", entriesIn: 2, dropped: 1 }, "a deletion counts, and a replacement does not");
 });
 
 test("rule 4: until verification, the context gains only the dots of merged entries", async (t) => {
