@@ -362,9 +362,10 @@ const RECORD_SENTENCES = `(() => {
 const stepUnlessShown = (text: string): string =>
   `document.querySelector(".say").textContent.includes(${JSON.stringify(text)}) || document.querySelector('[aria-label="One step forward"]').click()`;
 
-test.serial("the See view shows a partition, concurrent writes and the repair", async (t) => {
-  const port = await freeRange(2);
-  const argv = ["up", "--nodes=2", "--memory", "--pingfreq=1", "--timeout=3", `--port=${port}`, "--page-port=0"];
+/** Runs `concord up`, whose nodes are real processes. `port` is that of node1. */
+async function startUp(t: ExecutionContext, count: number) {
+  const port = await freeRange(count);
+  const argv = ["up", `--nodes=${count}`, "--memory", "--pingfreq=1", "--timeout=3", `--port=${port}`, "--page-port=0"];
   const up = spawn(process.execPath, [...MAIN, ...argv], { cwd: ROOT, env: plainEnvironment(), stdio: ["ignore", "pipe", "inherit"] });
   const ended = new Promise((resolve) => up.once("close", resolve));
   t.teardown(async () => (up.kill("SIGINT"), ended));
@@ -375,6 +376,37 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
     () => lines.map((line) => /View them in a browser: (\S+)/.exec(line)?.[1]).find(Boolean),
     {},
   );
+  return { port, url };
+}
+
+test.serial("the Run view tells a cut link from a paused node, and counts the keys that a repair removes", async (t) => {
+  const { port, url } = await startUp(t, 3);
+  const act = async (path: string) => t.true((await fetch(new URL(`/up/${path}`, url), { method: "POST" })).ok, path);
+  const { page, faults } = await openPage(t, `${url}#run`);
+  const verdict = page.locator(".verdict");
+  const at = (node: number, path: string, init?: RequestInit) => fetch(`http://localhost:${port + node - 1}/v1/kv/${path}`, init);
+  await verdict.getByText("All three nodes are up.").waitFor();
+  for (const key of ["a", "b"]) await at(1, `${key}?w=3`, { method: "PUT", body: "1" });
+
+  await act("wires/node1-node3/cut");
+  await verdict.getByText("node1 cannot reach node3.").waitFor();
+  await page.getByText("It still counts as up at node2.").waitFor();
+  t.notRegex(await page.locator("main").innerText(), /\bdown\b/);
+  await act("wires/node2-node3/cut");
+  await verdict.getByText("node3 has been down").waitFor();
+  for (const key of ["a", "b"]) await at(1, `${key}?w=2`, { method: "DELETE" });
+  await act("wires/node1-node3/join");
+  await page.getByRole("region", { name: "Repairs" }).locator('[data-name="removed"]:text-is("2")').waitFor();
+
+  await act("nodes/node3/pause");
+  await verdict.getByText("node3 has been down").waitFor();
+  await page.getByText("No answer within the timeout. Check").waitFor();
+  await act("nodes/node3/start");
+  t.deepEqual(faults, []);
+});
+
+test.serial("the See view shows a partition, concurrent writes and the repair", async (t) => {
+  const { port, url } = await startUp(t, 2);
   const { page, faults } = await openPage(t, url);
   const [say, slider] = [page.locator(".say"), page.getByRole("slider", { name: "Step" })];
   const shows = (text: string): Promise<void> => say.filter({ hasText: text }).waitFor();

@@ -61,6 +61,10 @@ function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
   if (causeOf(node) === "own-address")
     return [{ what: `${node.address} leads to the node that joins through it`, isBad: true, text: "Name another member in --join." }];
   if (state === "down" && node.isSpoke === true) return [absenceOf(node, nowMs)];
+  if (node.upFor !== undefined) {
+    const text = `${sentence(why ?? "no response")} It still counts as up at ${node.upFor}. If that lasts, check the network between the two.`;
+    return [{ what: `${nameOf(nodes[0]!)} cannot reach ${name}`, isBad: true, text }];
+  }
   if (state === "down") {
     const cause = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(causeOf(node))}`;
     if (mayBeCutOff(cluster)) {

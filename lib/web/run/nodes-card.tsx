@@ -99,9 +99,9 @@ function Figure({ name, children }: { readonly name: string; readonly children: 
 }
 
 /** Uptime is reported by the node itself, downtime by the queried node. */
-function stateOf({ state, sinceMs, status, via }: ClusterNode, cluster: Cluster): string {
+function stateOf({ state, sinceMs, status, via, upFor }: ClusterNode, cluster: Cluster): string {
   if (via !== undefined) return `up via ${via}`;
-  const word = state === "down" && mayBeCutOff(cluster) ? "unreachable" : STATES[state];
+  const word = state === "down" && (upFor !== undefined || mayBeCutOff(cluster)) ? "unreachable" : STATES[state];
   const forMs = state === "up" ? status?.uptimeMs : sinceMs === undefined ? undefined : cluster.nowMs - sinceMs;
   return forMs === undefined || state === "unknown" ? word : `${word} ${duration(forMs)}`;
 }

@@ -80,6 +80,7 @@ function describeAvailability(cluster: Cluster): string {
   const down = nodes.filter(({ state }) => state === "down");
   const cutOff = down.filter(({ isCutOff }) => isCutOff === true).map(nameOf);
   if (cutOff.length > 0) return `The cluster is split: ${nameOf(nodes[0]!)} cannot reach ${listed(cutOff)}.`;
+  if (down.some(({ upFor }) => upFor !== undefined)) return `${nameOf(nodes[0]!)} cannot reach ${listed(down.map(nameOf))}.`;
   const silent = nodes.filter(isSilent).map(nameOf);
   if (mayBeCutOff(cluster)) return `${listed(silent)} ${silent.length === 1 ? "is" : "are"} unreachable from ${nameOf(nodes[0]!)}.`;
   if (nodes.length === 1) return `${nameOf(nodes[0]!)} is up, and knows no other node.`;

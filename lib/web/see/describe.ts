@@ -25,7 +25,7 @@ export function describeStep(step: Step): StepDescription {
 
 /** For nodes that all hold everything. */
 function describeInFull(step: Step): StepDescription {
-  const { kind, data, after, messages } = step;
+  const { kind, data, after } = step;
   const { from = "", to = "" } = data;
   switch (kind) {
     case "begin":
@@ -51,14 +51,7 @@ function describeInFull(step: Step): StepDescription {
         why: "It sends no data, only the IDs of the writes that it has seen.",
       };
     case "answer":
-      return {
-        what: `${from} sends what ${to} has not seen: ${someOf(namesSentIn(step))}.`,
-        why: data.deletes?.length
-          ? `${to} removes ${someOf(data.deletes.map((key) => briefKey(key)))}: ${from} has seen that write but no longer has it, so it was deleted.`
-          : messages.length > 1
-            ? "Each node receives only what it is missing."
-            : "Nothing else is sent.",
-      };
+      return { what: `${from} sends what ${to} has not seen: ${someOf(namesSentIn(step))}.`, why: describeAnswer(step) };
     case "primary":
       return describeTakeover(step);
     case "same":
@@ -90,6 +83,13 @@ function describeLoss(lost: NodeSnapshot | undefined): string {
   if ((lost?.spareVoters ?? 1) <= 0) return "The others serve only while they are a majority of the voters.";
   if (role === undefined) return "The others still serve reads and writes. There is no leader to lose.";
   return role === "primary" ? "It was the primary, so another node takes over." : "It was not the primary, so the others go on.";
+}
+
+function describeAnswer({ data: { from, to, deletes = [] }, before, messages }: Step): string {
+  const removed = deletes.filter((key) => versionAt(nodeIn(before, to), key) !== "").map((key) => briefKey(key));
+  if (removed.length > 0) return `${to} removes ${someOf(removed)}: ${from} has seen that write but no longer has it, so it was deleted.`;
+  if (deletes.length > 0) return `${to} has nothing to remove. It only notes that it has seen those writes.`;
+  return messages.length > 1 ? "Each node receives only what it is missing." : "Nothing else is sent.";
 }
 
 function namesSentIn({ data: { puts = [], deletes = [] } }: Step): string[] {

@@ -48,7 +48,8 @@ export function addEvent(story: Story, clusterEvent: ClusterEvent): Story {
   if ((event === "ping" || event === "pong") && data.arrives !== false) return addPing(story, clusterEvent);
   if (event === "repair-answer" && data.partition !== undefined && !isReady(nodeIn(now, data.to), data.partition))
     return { ...story, sources: { ...story.sources, [sourceKey({ node: data.to!, partition: data.partition })]: data.from } };
-  if (event === "repair-answer") return data.entries === 0 ? withPending(story, clusterEvent) : addRepair(story, clusterEvent);
+  if (event === "repair-answer")
+    return data.entries === 0 ? withPending(story, clusterEvent) : addRepair(story, withDeletedCollections(clusterEvent, now));
   // An empty push only asks a peer for a confirmation.
   if (event === "push") return data.entries === 0 ? story : addPush(story, clusterEvent);
   const after = changed(now, data.change);
@@ -83,6 +84,13 @@ type Ends = Pick<ClusterEventData, "from" | "to">;
 
 function isSamePair(one: Ends, other: Ends): boolean {
   return (one.from === other.from && one.to === other.to) || (one.from === other.to && one.to === other.from);
+}
+
+/** A collection's deletion travels as removals of its members, which a node reports as changes of the key. */
+function withDeletedCollections({ data, ...event }: ClusterEvent, now: ClusterSnapshot): ClusterEvent {
+  const { puts = [], deletes = [] } = data;
+  const gone = puts.filter((key) => versionAt(nodeIn(now, data.from), key) === "");
+  return { ...event, data: { ...data, puts: puts.filter((key) => !gone.includes(key)), deletes: [...new Set([...deletes, ...gone])] } };
 }
 
 /** Adds the steps of a repair, given its response. */
