@@ -76,6 +76,16 @@ export function ErrorMessage({ of }: { readonly of: ApiFailure | undefined }) {
   );
 }
 
+/** The second click of a double click must not answer a question that the first has raised, or repeat its write. */
+export function isSecondClick({ detail }: MouseEvent): boolean {
+  return detail > 1;
+}
+
+/** A submit button's `onClick`. */
+export function submitOnce(event: MouseEvent): void {
+  if (isSecondClick(event)) event.preventDefault();
+}
+
 interface ConfirmButtonProps {
   readonly children: ComponentChildren;
   /** The label that asks for confirmation. */
@@ -87,7 +97,8 @@ interface ConfirmButtonProps {
 /** A button for irreversible actions. It needs a second click, and resets when it loses focus. */
 export function ConfirmButton({ children, question, disabled = false, onClick }: ConfirmButtonProps) {
   const [isConfirming, setConfirming] = useState(false);
-  const press = (): void => {
+  const press = (event: MouseEvent): void => {
+    if (isSecondClick(event)) return;
     setConfirming(!isConfirming);
     if (isConfirming) onClick();
   };

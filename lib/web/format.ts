@@ -129,3 +129,9 @@ export function sentence(text: string): string {
   const capitalized = text.slice(0, 1).toUpperCase() + text.slice(1);
   return /[.!?]$/.test(capitalized) ? capitalized : `${capitalized}.`;
 }
+
+/** A search with a star is a Redis pattern. Any other is a part of a name, which may contain a pattern's special characters. */
+export function patternOf(search: string): string | undefined {
+  if (search === "") return undefined;
+  return search.includes("*") ? search : `*${search.replace(/[?[\\]/g, "\\$&")}*`;
+}

@@ -52,11 +52,14 @@ export interface Polled<T> {
   readonly reload: () => void;
 }
 
+const NOT_POLLED = { value: undefined, updatedMs: 0, error: undefined };
+
 /** Polls a path while the tab is visible. */
 export function usePolled<T>(client: ApiClient, path: string, everyMs = POLL_MS): Polled<T> {
-  const [state, setState] = useState<Omit<Polled<T>, "reload">>({ value: undefined, updatedMs: 0, error: undefined });
+  const [state, setState] = useState<Omit<Polled<T>, "reload">>(NOT_POLLED);
   const reload = useRef<() => void>(() => undefined);
   useEffect(() => {
+    setState(NOT_POLLED);
     let timer: ReturnType<typeof setTimeout> | undefined;
     let isStopped = false;
     const poll = async (): Promise<void> => {
@@ -87,6 +90,27 @@ export function usePolled<T>(client: ApiClient, path: string, everyMs = POLL_MS)
 }
 
 export const useStatus = (client: ApiClient): Polled<NodeReport> => usePolled(client, "status");
+
+/** A number that changes a while after each error. An effect that depends on it repeats its read until that succeeds. */
+export function useRetries(error: ApiFailure | undefined): number {
+  const [retries, setRetries] = useState(0);
+  useEffect(() => {
+    const timer = error && setTimeout(() => setRetries(retries + 1), POLL_MS);
+    return () => clearTimeout(timer);
+  }, [error]);
+  return retries;
+}
+
+/** Runs an action, unless the previous one still waits for its reply. */
+export function useAction(): readonly [isBusy: boolean, run: (action: () => Promise<unknown>) => void] {
+  const [isBusy, setBusy] = useState(false);
+  const run = (action: () => Promise<unknown>): void => {
+    if (isBusy) return;
+    setBusy(true);
+    void action().finally(() => setBusy(false));
+  };
+  return [isBusy, run];
+}
 
 /** Debounce delay for search fields. */
 const TYPING_MS = 150;

@@ -63,7 +63,6 @@ function ClusterPage({
   return (
     <AllClients.Provider value={clients}>
       <Frame
-        key={at}
         client={clients[at]!}
         choice={choice}
         see={<SeeView client={client} clients={clients} onGrown={onGrown} onMoment={setMoment} />}
@@ -132,9 +131,10 @@ function Frame({ client, choice, see, moment, onAway }: FrameProps) {
           {!isSeeView && <OfflineBanner status={status} />}
           <main>
             {isSeeView && see}
-            {view === "run" && <RunView client={client} />}
-            {view === "keys" && value !== undefined && (
-              <KeysView client={client} hash={versionOf(value)} polledMs={status.updatedMs} place={place} />
+            {view === "run" && <RunView key={client.shownBase} client={client} />}
+            {/* The search stays while another node is asked for its status. */}
+            {view === "keys" && (value !== undefined || choice !== undefined) && (
+              <KeysView client={client} hash={value === undefined ? "" : versionOf(value)} polledMs={status.updatedMs} place={place} />
             )}
           </main>
         </>

@@ -1,57 +1,18 @@
 /** Types, databases and members in the Keys view, in a real browser. A Redis client writes the data and checks the edits. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import test, { type ExecutionContext } from "ava";
-import type { Page, Route } from "playwright-core";
-import type { ServeOptions } from "../../lib/server/serve.ts";
+import test from "ava";
+import type { Route } from "playwright-core";
 import { connectLines, connectResp } from "../api/redis/resp-client.ts";
-import { openPage } from "../support/browser.ts";
 import { openProxy } from "../support/proxy.ts";
 import { startTestNode, until } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
+import { add, asks, change, memberRow, openKeys, remove, submit, untilListed } from "./open-keys.ts";
 import { button, keyRow } from "./open-stage.ts";
 import { findVisualFaults } from "./visual-faults.ts";
 import { someOf } from "../support/explained.ts";
 
 const HTML = "<img/src=x/onerror=alert(1)>";
-
-async function openKeys(t: ExecutionContext, lines: readonly string[], place = "#keys", options: Partial<ServeOptions> = {}) {
-  const node = await startTestNode(t, options);
-  const redis = await connectLines(t, node.port);
-  for (const line of lines) t.notRegex(await redis(line), /^-/, line);
-  const holds = (line: string, reply: string): Promise<void> => until(`${line} gives ${reply}`, async () => (await redis(line)) === reply);
-  return { node, redis, holds, ...(await openPage(t, `${node.url}/${place}`)) };
-}
-
-const untilListed = (page: Page, names: readonly string[]): Promise<void> =>
-  until(`the list is ${names.join()}`, async () => (await page.locator(".row .name").allTextContents()).join() === names.join());
-
-const memberRow = (page: Page, text: string) => page.locator(".members tr", { has: page.getByRole("cell", { name: text, exact: true }) });
-
-/** Fills the open form of a member, and submits it. */
-async function submit(page: Page, texts: readonly string[]): Promise<void> {
-  const form = page.locator(".member-form");
-  for (const [at, text] of texts.entries()) await form.getByRole("textbox").nth(at).fill(text);
-  await form.locator(".do").click();
-}
-
-async function add(page: Page, noun: string, texts: readonly string[]): Promise<void> {
-  await button(page, `New ${noun}`).click();
-  await submit(page, texts);
-  await page.locator(".member-form").waitFor({ state: "detached" });
-}
-
-async function change(page: Page, text: string, texts: readonly string[]): Promise<void> {
-  await memberRow(page, text).getByRole("button", { name: "Edit" }).click();
-  await submit(page, texts);
-  await page.locator(".member-form").waitFor({ state: "detached" });
-}
-
-async function remove(page: Page, text: string): Promise<void> {
-  await memberRow(page, text).getByRole("button", { name: "Remove" }).click();
-  await button(page, "Really?").click();
-  await memberRow(page, text).waitFor({ state: "detached" });
-}
 
 test.serial("one member of each type is added, changed and removed, and members stay text", async (t) => {
   const lines = ["SELECT 3", `HSET h a 1 b ${HTML}`, "HEXPIRE h 5000 FIELDS 1 a", "RPUSH l a b a", "SADD s a b", "ZADD z 1 a 2 b"];
@@ -211,6 +172,9 @@ test.serial("keys are found by database, pattern and type, and conflicts in ever
   await untilListed(page, ["a:1:new", "user:1:tags"]);
   await page.getByLabel("Search the keys").fill("2:tag");
   await untilListed(page, ["user:2:tags"]);
+  await redis("MSET odd[1] 1 odd1 1");
+  await page.getByLabel("Search the keys").fill("odd[1]");
+  await untilListed(page, ["odd[1]"]);
   await page.getByLabel("Search the keys").fill("");
   await page.getByLabel("Only this type").selectOption("set");
   await untilListed(page, ["user:1:tags", "user:2:tags"]);
@@ -253,6 +217,9 @@ test.serial("a large collection is paged and searched, and never read whole", as
   await page.getByLabel("last first").check();
   t.is(await memberRow(page, "job2999").locator(".index").textContent(), "2999");
   t.is(await page.locator(".members tbody tr").count(), 50);
+  await page.getByLabel("Search the elements").fill("hang");
+  await page.getByText("1–1 of the matches").waitFor();
+  await memberRow(page, "changed").waitFor();
   await page.getByLabel("Search the elements").fill("job*");
   await page.getByText("1–50 of the matches").waitFor();
 
@@ -297,19 +264,15 @@ test.serial("a HyperLogLog, a bitmap and JSON are readable, and a folder of one 
 
 test.serial("the page asks before it loses another field, a newer value, a field's TTL or typed text", async (t) => {
   const { page, faults, redis, holds } = await openKeys(t, ["HSET h a 1 b[0] 2", "HEXPIRE h 5000 FIELDS 1 a", "SET other 1"], "#keys/h");
-  const asks = async (action: () => Promise<void>, question: RegExp, answer: "accept" | "dismiss" = "dismiss"): Promise<void> => {
-    const asked = page.waitForEvent("dialog").then((dialog) => (t.regex(dialog.message(), question), dialog[answer]()));
-    await Promise.all([asked, action()]);
-  };
-  await asks(() => button(page, "Edit as JSON").click(), /TTLs/);
+  await asks(page, () => button(page, "Edit as JSON").click(), /loses its TTL/);
   await memberRow(page, "a").getByRole("button", { name: "Edit" }).click();
   t.is(await page.locator("textarea:focus").inputValue(), "1");
-  await asks(() => submit(page, ["b[0]", "mine"]), /already exists, with "2"/);
-  await asks(() => keyRow(page, "other").click(), /unsaved/);
-  await asks(() => button(page, "New field").click(), /unsaved/);
+  await asks(page, () => submit(page, ["b[0]", "mine"]), /already exists, with "2"/);
+  await asks(page, () => keyRow(page, "other").click(), /unsaved/);
+  await asks(page, () => button(page, "New field").click(), /unsaved/);
   await redis("HSET h a theirs");
-  await asks(() => submit(page, ["a"]), /changed this field to "theirs"/);
-  await asks(() => submit(page, ["b[0]"]), /already exists, with "2"/, "accept");
+  await asks(page, () => submit(page, ["a"]), /changed this field to "theirs"/);
+  await asks(page, () => submit(page, ["b[0]"]), /already exists, with "2"/, "accept");
   await holds("HGETALL h", "[$b[0] $mine]");
   t.regex(page.url(), /#keys\/h$/);
   t.deepEqual(faults, []);

@@ -29,11 +29,13 @@ export function useKeyCounts(client: ApiClient, hash: string): KeyCounts | undef
 }
 
 export function DatabaseSelect({ db, counts }: { readonly db: number; readonly counts: KeyCounts | undefined }) {
-  const open = (chosen: number): void => {
-    location.hash = hrefOf({ view: "keys", item: undefined, db: chosen });
+  const open = (select: HTMLSelectElement): void => {
+    location.hash = hrefOf({ view: "keys", item: undefined, db: Number(select.value) });
+    // The user may decline to leave a form, so only the route changes what is selected.
+    select.value = String(db);
   };
   return (
-    <select aria-label="Database" value={db} onChange={({ currentTarget }) => open(Number(currentTarget.value))}>
+    <select aria-label="Database" value={db} onChange={({ currentTarget }) => open(currentTarget)}>
       {DATABASES.map((one) => (
         <option key={one} value={one}>
           db {one}

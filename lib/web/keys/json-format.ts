@@ -29,6 +29,10 @@ export function prettyPrint(json: string): string {
   return value("", LINE_CHARS);
 }
 
+export function minify(json: string): string {
+  return (json.match(TOKEN) ?? []).join("");
+}
+
 /** Redis clients store JSON as plain text, so the media type does not tell. */
 export function prettyIfJson(text: string): string {
   return /^\s*[[{]/.test(text) && jsonErrorIn(text) === undefined ? prettyPrint(text) : text;

@@ -23,11 +23,17 @@ export interface KeyCardProps {
   readonly hash: string;
 }
 
+interface Edited {
+  /** The state when editing began. Saving replaces only that, never a newer write. */
+  readonly state: KeyState;
+  /** The key has been deleted since, so saving creates it. */
+  readonly isDeleted?: true;
+}
+
 export function KeyCard({ client, of, hash }: KeyCardProps) {
   const { head, held, isMissing, why, error: readError, reload } = useKey(client, of, hash);
   const [error, setError] = useState<ApiFailure>();
-  /** The state when editing began. Saving replaces only that, never a newer write. */
-  const [edited, setEdited] = useState<KeyState>();
+  const [edited, setEdited] = useState<Edited>();
   const card = useRef<HTMLElement>(null);
   const isEditing = edited !== undefined;
   useLayoutEffect(() => {
@@ -35,31 +41,34 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
     card.current!.querySelector<HTMLElement>(".editor textarea, .editor [type=file]")!.focus();
     return () => queueMicrotask(() => card.current?.querySelector<HTMLElement>(".edit")?.focus());
   }, [isEditing]);
+  // An edit of a collection leaves the conflicts of its members alone. Any other edit replaces all values.
+  const replacesAll = held !== undefined && held.contested === undefined;
   const edit = async (): Promise<void> => {
     if (!mayDiscard()) return;
-    if (head?.type === "hash" && (await mayHaveFieldTtls(client, of)) && !confirm("Saving as JSON removes the fields' TTLs. Go on?"))
+    if (head?.type === "hash" && (await mayHaveFieldTtls(client, of)) && !confirm("A field that you change as JSON loses its TTL. Go on?"))
       return;
-    const state = held ?? (await readKeyState(client, of));
-    if (state === "missing") reload();
-    else if ("ok" in state) setError(state);
-    else setEdited(state);
+    const state = await readKeyState(client, of, replacesAll);
+    if (state === "missing") return reload();
+    setError("ok" in state ? state : undefined);
+    // After a double click, the editor holds the text of the first reply.
+    if (!("ok" in state)) setEdited((open) => open ?? { state });
   };
   const send = async (request: ApiRequest): Promise<boolean> => {
     const reply = await client.send(request);
-    setError(reply.ok ? undefined : request.method === "PUT" ? explainConflict(reply) : reply);
-    if (reply.ok) setEdited(undefined);
-    else if (reply.status === 412 && edited !== undefined) {
-      // The user now sees the newer value, so the next save may replace it, unless it has another type.
-      const newer = await readKeyState(client, of);
-      if (newer !== "missing" && !("ok" in newer) && newer.shown.keyType === edited.shown.keyType) setEdited(newer);
-    }
+    setError(reply.ok ? undefined : reply.status === 412 ? { ...reply, message: CHANGED } : reply);
     reload();
     return reply.ok;
   };
-  const onSend = (request: ApiRequest): void => {
-    void send(request);
+  const save = async (request: ApiRequest): Promise<void> => {
+    const reply = await client.send(request);
+    const [next, failure] = reply.ok ? [] : await afterRefusal(client, edited!, reply, replacesAll);
+    // The user may have cancelled meanwhile.
+    setEdited((open) => (open === edited ? next : open));
+    setError(failure);
+    reload();
   };
   const isValueShown = edited === undefined || error?.status === 412;
+  const isTable = isValueShown && !replacesAll;
   return (
     <>
       <section ref={card} class="card" aria-label={`Key ${keyText(of.key)}`}>
@@ -70,11 +79,9 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
         <ErrorMessage of={error ?? readError} />
         {isMissing && <p class="soft">This key does not exist.</p>}
         {!hasPath(of) && <p class="soft">A URL cannot name this key. Change it with a Redis client.</p>}
-        {isValueShown && held !== undefined && <Shown client={client} head={head} held={held} rule={why?.rule} onSend={onSend} />}
+        {isValueShown && held !== undefined && <Shown client={client} head={head} held={held} onSend={send} />}
         <GroupsView groups={head?.groups} />
-        {isValueShown && held === undefined && head !== undefined && isCollection(head.type) && (
-          <MembersView key={head.type} client={client} head={head} type={head.type} onSend={send} />
-        )}
+        <MembersView key={isEditing} client={client} of={of} head={isTable ? head : undefined} onSend={send} onError={setError} />
         {head !== undefined && edited === undefined && (
           <Actions
             client={client}
@@ -83,17 +90,19 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
             onEdit={() => {
               void edit();
             }}
-            onSend={onSend}
+            onSend={(request) => {
+              void send(request);
+            }}
           />
         )}
         {edited !== undefined && (
           <Editor
             client={client}
-            value={edited.shown}
-            keyType={edited.shown.keyType}
-            button={edited.siblings.length > 1 ? "Replace all" : "Save"}
-            buildRequest={(content) => putOf(of, content, edited)}
-            onSend={onSend}
+            value={edited.state.shown}
+            keyType={edited.state.shown.keyType}
+            button={edited.isDeleted ? "Create it again" : edited.state.siblings.length > 1 ? "Replace all" : "Save"}
+            buildRequest={(content) => putOf(of, content, edited.isDeleted ? undefined : edited.state)}
+            onSend={save}
             onCancel={() => {
               setEdited(undefined);
               setError(undefined);
@@ -126,13 +135,20 @@ function Shown({ head, held, ...props }: SiblingsViewProps & { readonly head: Ke
   );
 }
 
-/** Replaces the node's "If-Match" error with a message for users. */
-function explainConflict(error: ApiFailure): ApiFailure {
-  if (error.status !== 412) return error;
-  return {
-    ...error,
-    message: "another client changed this key. Its new value is shown. Save again to overwrite it.",
-  };
+const CHANGED = "another client has just changed this key, so nothing was written. Check its new state, and try again.";
+
+/** Finds out what has happened to the key, and what the next save may replace, now that the user is told. */
+async function afterRefusal(client: ApiClient, edited: Edited, error: ApiFailure, siblings: boolean): Promise<[Edited, ApiFailure]> {
+  if (error.status !== 412) return [edited, error];
+  const { shown } = edited.state;
+  const saying = (message: string): ApiFailure => ({ ...error, message });
+  const state = await readKeyState(client, edited.state, siblings);
+  if (state === "missing") return [{ ...edited, isDeleted: true }, saying("this key has been deleted, or has expired. Nothing was saved.")];
+  if ("ok" in state) return [edited, saying(CHANGED)];
+  if (state.shown.keyType !== shown.keyType) return [edited, saying(`another client made this key a ${state.shown.keyType}.`)];
+  const isSame = shown.text !== undefined && state.shown.text === shown.text && state.siblings.length < 2;
+  if (isSame) return [{ state }, saying("another client changed this key's TTL, or wrote the same value. Save again to go on.")];
+  return [{ state }, saying("another client changed this key. Its new value is shown. Save again to overwrite it.")];
 }
 
 interface HeadProps {
@@ -204,7 +220,7 @@ function Actions({ client, head, held, onEdit, onSend }: ActionsProps) {
       <div class="line">
         {head.count <= WHOLE_MEMBERS_MAX && (
           <button type="button" class={siblings > 1 || isCollection(type) ? "edit" : "edit do"} onClick={onEdit}>
-            {siblings > 1 ? "Replace all with a new value" : isCollection(type) ? "Edit as JSON" : "Edit"}
+            {siblings > 1 && held?.contested === undefined ? "Replace all with a new value" : isCollection(type) ? "Edit as JSON" : "Edit"}
           </button>
         )}
         {isNumber && (

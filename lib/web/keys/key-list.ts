@@ -2,6 +2,7 @@
  * Loads the key list lazily: pages as they scroll into view, key counts for visible folders, and a refresh when the node's data changes. It
  * sends one request at a time, to keep the load on the node low.
  */
+import { patternOf } from "../format.ts";
 import { jsonOf, withQuery, type ApiClient, type ApiFailure } from "../request.ts";
 import { FolderCounts } from "./folder-counts.ts";
 import { inDatabase } from "./key-state.ts";
@@ -17,7 +18,7 @@ const PAGE_KEYS = 200;
 /** A search reads more keys per request, because few of them may match. */
 const SEARCH_KEYS = 1_000;
 
-/** The characters that make a search a Redis pattern. */
+/** The special characters of a Redis pattern. */
 const GLOB = /[*?[\\]/;
 
 /** A refresh reads this many keys more than it shows, because keys may have been added among the visible ones. */
@@ -216,9 +217,4 @@ function queryOf({ db, search, type, onlySeveral }: KeyListOptions): Query {
   const match = patternOf(search);
   const prefix = match?.slice(0, match.search(GLOB)) ?? "";
   return { path: withQuery(route, { match, type }), prefix, isFiltered: true };
-}
-
-function patternOf(search: string): string | undefined {
-  if (search === "") return undefined;
-  return GLOB.test(search) ? search : `*${search}*`;
 }

@@ -60,6 +60,10 @@ export interface KeyState extends KeyVersion {
   readonly shown: Value;
   /** The concurrent values, if there are several. The one that reads return comes first. */
   readonly siblings: readonly Value[];
+  /** The first names of the members that have several values, if only members do. */
+  readonly contested: readonly string[] | undefined;
+  /** The siblings hold only the contested members. */
+  readonly isPartial: boolean;
 }
 
 /** A value in a response, after `valuesAsTexts` has turned its JSON into a string. */
@@ -78,6 +82,8 @@ interface Entry extends WireValue {
   readonly token: string;
   readonly etag: string;
   readonly values?: readonly WireValue[];
+  readonly contested?: readonly string[];
+  readonly partial?: true;
 }
 
 type WireHead = Pick<KeyHead, "type" | "count" | "token" | "etag" | "cardinality" | "groups"> & {
@@ -92,15 +98,16 @@ export async function readKeyHead(client: ApiClient, { key, db }: KeyRef): Promi
   return { key, db, type, count, token, etag, cardinality, groups, siblings, expiresAtMs: deadlineOf(expiresIn) };
 }
 
-export async function readKeyState(client: ApiClient, { key, db }: KeyRef): Promise<KeyState | ApiFailure | "missing"> {
-  const body = JSON.stringify({ keys: [key], siblings: true });
+/** The token that comes with `siblings` resolves a conflict, so only a write that is meant to do that may send it. */
+export async function readKeyState(client: ApiClient, { key, db }: KeyRef, siblings = true): Promise<KeyState | ApiFailure | "missing"> {
+  const body = JSON.stringify({ keys: [key], siblings });
   const reply = await client.send({ method: "POST", path: inDatabase("v1/read?types", db), body });
   if (!reply.ok) return reply;
   const { entries } = JSON.parse(valuesAsTexts(textOf(reply))) as { readonly entries: readonly Entry[] };
   const [entry] = entries;
   if (entry === undefined) return "missing";
-  const { token, etag, values = [] } = entry;
-  return { key, db, token, etag, shown: valueIn(entry), siblings: values.map(valueIn) };
+  const { token, etag, values = [], contested, partial } = entry;
+  return { key, db, token, etag, shown: valueIn(entry), siblings: values.map(valueIn), contested, isPartial: partial === true };
 }
 
 export function deadlineOf(expiresIn: number | undefined): number | undefined {
@@ -147,18 +154,25 @@ export interface Content {
   readonly type: string;
   readonly body: string | Blob;
   readonly ttlSeconds?: number | undefined;
+  /** A key that exists then keeps its deadline. Sending the remaining seconds would move it. */
+  readonly keepsDeadline: boolean;
   /** The node refuses a body of another shape, and a key that has another type. */
   readonly keyType?: KeyType | undefined;
 }
 
 /** Builds a PUT that replaces `seen`. Without `seen`, the key must not exist yet. */
-export function putOf(ref: KeyRef, { type, body, ttlSeconds, keyType }: Content, seen?: KeyState): ApiRequest {
+export function putOf(ref: KeyRef, { type, body, ttlSeconds, keepsDeadline, keyType }: Content, seen?: KeyState): ApiRequest {
   const headers: Record<string, string> = { "Content-Type": type };
   if (seen === undefined) headers["If-None-Match"] = "*";
   // With siblings, the token replaces just those displayed. With one value, the ETag prevents overwriting a newer write.
   else if (seen.siblings.length > 1) headers["Concord-Token"] = seen.token;
   else headers["If-Match"] = seen.etag;
-  return { method: "PUT", path: withQuery(pathOf(ref), { type: keyType, ttl: ttlSeconds }), headers, body };
+  return {
+    method: "PUT",
+    path: withQuery(pathOf(ref), { type: keyType, ttl: keepsDeadline && seen !== undefined ? "keep" : ttlSeconds }),
+    headers,
+    body,
+  };
 }
 
 export function pathOf({ key, db }: KeyRef, route: "kv" | "collections" | "why" = "kv", action = ""): string {
@@ -177,7 +191,6 @@ export function inDatabase(path: string, db: number): string {
 
 /** A key's write history, from GET /v1/why. */
 export interface Why {
-  readonly rule?: string;
   readonly because: string;
   readonly writes: readonly KnownWrite[];
   /** Recently replaced writes, newest first. */

@@ -82,7 +82,7 @@ export function KeysView({ client, hash, polledMs, place: { view, item, db = 0 }
         </label>
         <p class="soft small">{onlySeveral ? "From all databases" : counts === undefined ? "\u00a0" : countsText(counts, db)}</p>
       </section>
-      <div ref={detail} class="detail" tabIndex={-1}>
+      <div key={client.shownBase} ref={detail} class="detail" tabIndex={-1}>
         {view === "new" ? (
           <NewKey client={client} db={db} onDone={choose} />
         ) : key === undefined ? (

@@ -2,94 +2,108 @@
 import { useEffect, useState } from "preact/hooks";
 import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
 import { count, duration, plural } from "../format.ts";
-import { useNow, useSettled } from "../hooks.tsx";
+import { useNow, useRetries, useSettled } from "../hooks.tsx";
 import type { ApiClient, ApiFailure, ApiRequest } from "../request.ts";
 import { mayDiscard } from "../unsaved.tsx";
-import type { KeyHead } from "./key-state.ts";
-import type { CollectionType } from "./key-types.ts";
+import type { KeyHead, KeyRef } from "./key-state.ts";
+import { isCollection, type CollectionType } from "./key-types.ts";
 import { MemberForm } from "./member-form.tsx";
 import {
   cellText,
   changeOf,
+  confirmedChange,
   idOf,
   isSearching,
   pageRequestOf,
   readPage,
   SHAPES,
   type Member,
+  type MemberChange,
   type MemberPage,
   type MemberQuery,
 } from "./members.ts";
 
 export interface MembersViewProps {
   readonly client: ApiClient;
-  readonly head: KeyHead;
-  readonly type: CollectionType;
+  readonly of: KeyRef;
+  /** Undefined while the key has no table. An open form stays, so that its text survives another client's deletion. */
+  readonly head: KeyHead | undefined;
   /** Resolves with whether the node has accepted the request. */
   readonly onSend: (request: ApiRequest) => Promise<boolean>;
+  readonly onError: (error: ApiFailure) => void;
 }
 
-export function MembersView({ client, head, type, onSend }: MembersViewProps) {
+/** The member that the form edits, or a new one. */
+interface Draft {
+  readonly type: CollectionType;
+  readonly before: Member | undefined;
+}
+
+export function MembersView({ client, of, head, onSend, onError }: MembersViewProps) {
   const [search, setSearch] = useState("");
   const [reverse, setReverse] = useState(false);
   const match = useSettled(search);
-  const [edited, setEdited] = useState<Member | "new">();
+  const [draft, setDraft] = useState<Draft>();
   const [changes, setChanges] = useState(0);
-  const { noun } = SHAPES[type];
-  const edit = (member: Member | "new"): void => {
-    if (member !== edited && mayDiscard()) setEdited(member);
-  };
   const send = async (request: ApiRequest): Promise<boolean> => {
     const isAccepted = await onSend(request);
-    if (isAccepted) setChanges((before) => before + 1);
+    setChanges((before) => before + 1);
     return isAccepted;
+  };
+  const save = async (change: MemberChange): Promise<void> => {
+    const request = await confirmedChange(client, of, draft!.type, change);
+    if (request === "declined") return;
+    if ("ok" in request) onError(request);
+    // The user may have opened another form meanwhile.
+    else if (await send(request)) setDraft((open) => (open === draft ? undefined : open));
+  };
+  const form = draft && <MemberForm key={draft} {...{ client, of, ...draft }} onSave={save} onCancel={() => setDraft(undefined)} />;
+  const table = head !== undefined && isCollection(head.type) ? { head, type: head.type, noun: SHAPES[head.type].noun } : undefined;
+  const edit = (before: Member | undefined): void => {
+    if ((draft === undefined || before !== draft.before) && mayDiscard()) setDraft({ type: table!.type, before });
   };
   return (
     <>
-      <div class="line tools">
-        <input
-          type="search"
-          aria-label={`Search the ${noun}s`}
-          placeholder={`${noun}s that match, such as a*`}
-          spellcheck={false}
-          autocapitalize="off"
-          value={search}
-          onInput={({ currentTarget }) => setSearch(currentTarget.value)}
-        />
-        <label>
-          <input type="checkbox" checked={reverse} onChange={() => setReverse(!reverse)} /> last first
-        </label>
-        <button type="button" class={edited === undefined ? "do" : ""} onClick={() => edit("new")}>
-          New {noun}
-        </button>
-      </div>
-      {edited !== undefined && (
-        <MemberForm
-          key={edited}
-          {...{ client, type }}
-          of={head}
-          before={edited === "new" ? undefined : edited}
+      {table && (
+        <div class="line tools">
+          <input
+            type="search"
+            aria-label={`Search the ${table.noun}s`}
+            placeholder={`part of the ${table.noun}, or a*`}
+            spellcheck={false}
+            autocapitalize="off"
+            value={search}
+            onInput={({ currentTarget }) => setSearch(currentTarget.value)}
+          />
+          <label>
+            <input type="checkbox" checked={reverse} onChange={() => setReverse(!reverse)} /> last first
+          </label>
+          <button type="button" class={draft === undefined ? "do" : ""} onClick={() => edit(undefined)}>
+            New {table.noun}
+          </button>
+        </div>
+      )}
+      {form}
+      {table && (
+        <Pages
+          key={`${table.type} ${reverse} ${match}`}
+          {...{ client, ...table, match, reverse }}
+          // A search may read the whole collection, so other clients' writes do not repeat it.
+          version={`${changes} ${match === "" ? table.head.token : ""}`}
+          onEdit={edit}
           onSend={(request) => {
-            void send(request).then((isSaved) => isSaved && setEdited(undefined));
+            void send(request);
           }}
-          onCancel={() => setEdited(undefined)}
         />
       )}
-      <Pages
-        key={`${reverse} ${match}`}
-        {...{ client, head, type, match, reverse }}
-        // A search may read the whole collection, so other clients' writes do not repeat it.
-        version={`${changes} ${match === "" ? head.token : ""}`}
-        onEdit={edit}
-        onSend={(request) => {
-          void send(request);
-        }}
-      />
     </>
   );
 }
 
-interface PagesProps extends Omit<MembersViewProps, "onSend">, Omit<MemberQuery, "cursor"> {
+interface PagesProps extends Omit<MemberQuery, "cursor"> {
+  readonly client: ApiClient;
+  readonly head: KeyHead;
+  readonly type: CollectionType;
   /** The page is read again when this changes. */
   readonly version: string;
   readonly onEdit: (member: Member) => void;
@@ -213,6 +227,7 @@ interface Loaded {
 
 function usePage(client: ApiClient, head: KeyHead, query: MemberQuery, version: string): Loaded {
   const [loaded, setLoaded] = useState<Loaded>({});
+  const retries = useRetries(loaded.error);
   useEffect(() => {
     let isStopped = false;
     const read = async (): Promise<void> => {
@@ -225,6 +240,6 @@ function usePage(client: ApiClient, head: KeyHead, query: MemberQuery, version: 
     return () => {
       isStopped = true;
     };
-  }, [client, query.cursor, version]);
+  }, [client, query.cursor, version, retries]);
   return loaded;
 }

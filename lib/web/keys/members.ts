@@ -1,7 +1,7 @@
 /** Reads a collection's members in pages, and builds the requests that change one member. */
-import { brief } from "../format.ts";
+import { brief, duration, patternOf } from "../format.ts";
 import { jsonOf, withQuery, type ApiClient, type ApiFailure, type ApiRequest } from "../request.ts";
-import { deadlineOf, pathOf, secondsUntil, type KeyRef } from "./key-state.ts";
+import { deadlineOf, pathOf, type KeyRef } from "./key-state.ts";
 import type { CollectionType } from "./key-types.ts";
 
 const PAGE_MEMBERS = 50;
@@ -24,6 +24,8 @@ interface WireMember {
   readonly id?: string | undefined;
   readonly fields?: readonly string[] | undefined;
   readonly expiresIn?: number | undefined;
+  readonly format?: "string" | "json" | undefined;
+  readonly etag?: string | undefined;
 }
 
 export interface Member extends Omit<WireMember, "expiresIn"> {
@@ -31,7 +33,7 @@ export interface Member extends Omit<WireMember, "expiresIn"> {
 }
 
 export interface MemberQuery {
-  /** A glob, or "" for all members. */
+  /** A part of a name or a pattern, or "" for all members. */
   readonly match: string;
   readonly reverse: boolean;
   readonly cursor: string | undefined;
@@ -45,7 +47,7 @@ export interface MemberPage<One = Member> {
 }
 
 export function pageRequestOf(ref: KeyRef, { match, reverse, cursor }: MemberQuery, limit = PAGE_MEMBERS): ApiRequest {
-  const query = { limit, match: match || undefined, reverse: reverse || undefined, cursor };
+  const query = { limit, match: patternOf(match), reverse: reverse || undefined, cursor, details: true };
   return { method: "GET", path: withQuery(pathOf(ref, "collections"), query) };
 }
 
@@ -56,10 +58,13 @@ export async function* readPage(client: ApiClient, ref: KeyRef, query: MemberQue
     const reply = await client.send(pageRequestOf(ref, { ...query, cursor: page.cursor }, PAGE_MEMBERS - page.members.length));
     if (!reply.ok) return yield reply;
     const { members = [], examined = 0, cursor } = jsonOf(reply) as Partial<MemberPage<WireMember>>;
-    const found = members.map(({ expiresIn, ...member }) => ({ ...member, expiresAtMs: deadlineOf(expiresIn) }));
-    page = { members: [...page.members, ...found], examined: page.examined + examined, cursor };
+    page = { members: [...page.members, ...members.map(memberIn)], examined: page.examined + examined, cursor };
     yield page;
   } while (isSearching(page, query));
+}
+
+function memberIn({ expiresIn, ...member }: WireMember): Member {
+  return { ...member, expiresAtMs: deadlineOf(expiresIn) };
 }
 
 /** A hash's JSON has no place for the TTLs of its fields. Also true if the fields cannot be read. */
@@ -120,37 +125,61 @@ export interface MemberChange {
   readonly end?: "left" | undefined;
 }
 
-/** The request names the type, so the node refuses it if the key has another type by now. A changed field keeps its deadline. */
-export function changeOf(ref: KeyRef, type: CollectionType, { before, texts, end }: MemberChange): ApiRequest {
-  const after: WireMember | undefined = texts && {
+/** For each member that a change depends on, by its name or id: what the user has seen of it. Undefined: it is missing. */
+type Seen = ReadonlyMap<string, Member | undefined>;
+
+/** The changed member as the table showed it, and no member under a new name. */
+function seenBy(type: CollectionType, { before, texts }: MemberChange): Seen {
+  const seen = new Map<string, Member | undefined>();
+  if (texts !== undefined && (type === "hash" || type === "zset")) seen.set(texts[0]!, undefined);
+  if (before !== undefined && type !== "stream") seen.set(idOf(before), before);
+  return seen;
+}
+
+/** The node refuses the request if the key has another type by now, or if a member is not as `seen`. */
+export function changeOf(ref: KeyRef, type: CollectionType, change: MemberChange, seen = seenBy(type, change)): ApiRequest {
+  const { texts, end } = change;
+  const before = change.before && (type === "stream" ? change.before : seen.get(idOf(change.before)));
+  const after = texts && {
     id: before?.id,
     ...SHAPES[type].memberOf(texts),
-    expiresIn: secondsUntil(before?.expiresAtMs),
+    format: change.before?.format,
+    expiresWith: before?.expiresAtMs === undefined ? undefined : before.name,
   };
   const isRemoved = before !== undefined && (after === undefined || idOf(after) !== idOf(before));
-  const body = { type, set: after && [after], remove: isRemoved ? [idOf(before)] : undefined, end };
+  const expect = seen.size === 0 ? undefined : Array.from(seen, ([member, found]) => ({ member, etag: found?.etag }));
+  const body = { type, set: after && [after], remove: isRemoved ? [idOf(before)] : undefined, end, expect };
   return { method: "POST", path: pathOf(ref, "collections"), body: JSON.stringify(body) };
 }
 
-/** Warns if saving would overwrite a value or score that the form did not show: that of another member, or another client's change. */
-export async function lossBy(
+/** Reads the members that a change depends on, and asks about each that is not as the user has seen it. */
+export async function confirmedChange(
   client: ApiClient,
   ref: KeyRef,
   type: CollectionType,
-  { before, texts = [] }: MemberChange,
-): Promise<string | undefined> {
-  if (type !== "hash" && type !== "zset") return undefined;
-  const { noun, textsOf } = SHAPES[type];
-  const [name = ""] = texts;
-  // The empty name has no pattern, but it is the first match of "*".
-  const match = name.replace(/[*?[\\]/g, "\\$&") || "*";
-  for await (const page of readPage(client, ref, { match, reverse: false, cursor: undefined })) {
-    if ("ok" in page) return page.code === "missing" ? undefined : `The ${noun} may exist. The check failed: ${page.message}.`;
-    const found = page.members.find((member) => member.name === name);
-    if (found === undefined) continue;
-    const held = textsOf(found)[1]!;
-    if (before?.name !== name) return `The ${noun} "${cellText(name)}" already exists, with "${cellText(held)}".`;
-    return held === textsOf(before)[1] ? undefined : `Another client has changed this ${noun} to "${cellText(held)}".`;
+  change: MemberChange,
+): Promise<ApiRequest | ApiFailure | "declined"> {
+  const seen = new Map<string, Member | undefined>();
+  const questions = new Set<string>();
+  for (const [member, shown] of seenBy(type, change)) {
+    const reply = await client.send({ method: "GET", path: withQuery(pathOf(ref, "collections"), { member, details: true }) });
+    if (!reply.ok && reply.code !== "missing") return reply;
+    const page = reply.ok ? (jsonOf(reply) as MemberPage<WireMember> & { readonly type: string }) : undefined;
+    // The node explains why it refuses this.
+    if (page !== undefined && page.type !== type) return changeOf(ref, type, change);
+    const found = page?.members.map(memberIn).find((one) => idOf(one) === member);
+    seen.set(member, found);
+    if (page === undefined) questions.add("This key has been deleted, or has expired. Create it again?");
+    else if (found?.etag !== shown?.etag) questions.add(questionAbout(SHAPES[type], shown, found));
   }
-  return undefined;
+  return [...questions].every((question) => confirm(question)) ? changeOf(ref, type, change, seen) : "declined";
+}
+
+function questionAbout({ noun, textsOf }: MemberShape, shown: Member | undefined, found: Member | undefined): string {
+  if (found === undefined) return `This ${noun} has been removed. Add it again?`;
+  const text = textsOf(found).at(-1)!;
+  if (shown === undefined) return `The ${noun} "${cellText(found.name!)}" already exists, with "${cellText(text)}". Overwrite it?`;
+  if (text !== textsOf(shown).at(-1)) return `Another client has changed this ${noun} to "${cellText(text)}". Overwrite it?`;
+  const expiry = found.expiresAtMs === undefined ? "does not expire" : `expires in ${duration(found.expiresAtMs - Date.now())}`;
+  return `Another client has written this ${noun}, which now ${expiry}. Save anyway?`;
 }

@@ -10,6 +10,8 @@ import { KEY_TYPES, type KeyType } from "./key-types.ts";
 
 const UNNAMED: ApiFailure = { ok: false, code: "refused", status: 0, message: 'enter a key. A URL cannot name "." or "..".' };
 
+const EXISTS = "this key already exists. Choose another name, or open the key to edit it.";
+
 export interface NewKeyProps {
   readonly client: ApiClient;
   readonly db: number;
@@ -22,7 +24,7 @@ export function NewKey({ client, db, onDone }: NewKeyProps) {
   const [error, setError] = useState<ApiFailure>();
   const send = async (request: ApiRequest): Promise<void> => {
     const reply = hasPath({ key, db }) ? await client.send(request) : UNNAMED;
-    if (!reply.ok) return setError(reply);
+    if (!reply.ok) return setError(reply.status === 412 || reply.status === 409 ? { ...reply, message: EXISTS } : reply);
     markSaved();
     onDone(key);
   };
@@ -65,9 +67,7 @@ export function NewKey({ client, db, onDone }: NewKeyProps) {
         client={client}
         button="Write"
         buildRequest={(content) => putOf({ key, db }, content)}
-        onSend={(request) => {
-          void send(request);
-        }}
+        onSend={send}
       />
       <ErrorMessage of={error} />
     </section>

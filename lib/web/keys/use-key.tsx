@@ -1,6 +1,6 @@
 /** Loads one key and its history, and keeps them up to date. The members of a collection are left to the table that shows them. */
 import { useContext, useEffect, useState } from "preact/hooks";
-import { AllClients } from "../hooks.tsx";
+import { AllClients, useRetries } from "../hooks.tsx";
 import type { ApiClient, ApiFailure } from "../request.ts";
 import { withHistoryOf } from "./history.ts";
 import { hasPath, readKeyHead, readKeyState, readWhy, type KeyHead, type KeyRef, type KeyState, type Why } from "./key-state.ts";
@@ -27,6 +27,7 @@ interface Known extends Content {
 export function useKey(client: ApiClient, ref: KeyRef, hash: string): Known & { readonly reload: () => void } {
   const [known, setKnown] = useState<Known>({});
   const [reloads, setReloads] = useState(0);
+  const retries = useRetries(known.error);
   const others = useContext(AllClients).filter((other) => other !== client);
   useEffect(() => {
     let isStopped = false;
@@ -50,7 +51,7 @@ export function useKey(client: ApiClient, ref: KeyRef, hash: string): Known & { 
     return () => {
       isStopped = true;
     };
-  }, [client, ref.key, ref.db, hash, reloads]);
+  }, [client, ref.key, ref.db, hash, reloads, retries]);
   const reload = (): void => setReloads((before) => before + 1);
   const token = known.head?.token;
   // A touch changes the expiry but not the store's hash, so poll the key's token as well.
