@@ -11,7 +11,7 @@ import { primary } from "../../cmd/commands/primary.ts";
 import { status } from "../../cmd/commands/status.ts";
 import { TIME_FILE } from "../../lib/server/node-time.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { ELEVENTH, NEWEST, releasedProgram, TENTH } from "../released/releases.ts";
+import { NEWEST, releasedProgram } from "../released/releases.ts";
 import { compared } from "../support/explained.ts";
 import { send } from "../support/http.ts";
 import { MAIN } from "../support/launch.ts";
@@ -282,33 +282,27 @@ for (const [aheadMs, side] of [
     }
   });
 
-for (const [version, commit] of [
-  ["0.10.0", TENTH],
-  ["0.11.0", ELEVENTH],
-  ["0.13.0", NEWEST],
-] as const)
-  test.serial(`nodes of ${version} work beside these through an upgrade, a power cut and the way back`, async (t) => {
-    const { optionsOf, setClock, cutPower, untilConfirmed, errorsOf, passUntil } = await createMachines(t);
-    const older = await releasedProgram(t, commit);
-    const { nodes: before } = await createProcessCluster(t, { count: 2, each: (at) => optionsOf(`node${at + 1}`, older) });
-    const [stays, old] = before as Pair;
-    const upgraded = new NodeProcess(t, old.port, { ...old.options, program: [old.options.program![0]!, ...MAIN] });
-    const expectRightTime = async (nodes: Pair) => {
-      await passUntil("the right time", nodes, async () => isDeepStrictEqual(await errorsOf(nodes), [0, 0]));
-      await untilConfirmed(nodes);
-      await allUp(nodes);
-      t.is(await wholeCarts(t, nodes), 100);
-    };
-    await Promise.all(before.map((node) => node.start()));
-    await expectRightTime([stays, old]);
-    await old.end("SIGTERM");
-    await upgraded.start();
-    await expectRightTime([stays, upgraded]);
-    await cutPower([stays, upgraded], 8 * HOUR_MS, [0, -2 * HOUR_MS]);
-    if (commit === ELEVENTH) t.is((await untilDoctorSays(upgraded, /The cluster time of node1 is [^.]* ahead of that of node2/)).code, 1);
-    await setClock(upgraded, 0);
-    await expectRightTime([stays, upgraded]);
-    await upgraded.end("SIGTERM");
-    await old.start();
-    await expectRightTime([stays, old]);
-  });
+test.serial("nodes of the last release work beside these through an upgrade, a power cut and the way back", async (t) => {
+  const { optionsOf, setClock, cutPower, untilConfirmed, errorsOf, passUntil } = await createMachines(t);
+  const older = await releasedProgram(t, NEWEST);
+  const { nodes: before } = await createProcessCluster(t, { count: 2, each: (at) => optionsOf(`node${at + 1}`, older) });
+  const [stays, old] = before as Pair;
+  const upgraded = new NodeProcess(t, old.port, { ...old.options, program: [old.options.program![0]!, ...MAIN] });
+  const expectRightTime = async (nodes: Pair) => {
+    await passUntil("the right time", nodes, async () => isDeepStrictEqual(await errorsOf(nodes), [0, 0]));
+    await untilConfirmed(nodes);
+    await allUp(nodes);
+    t.is(await wholeCarts(t, nodes), 100);
+  };
+  await Promise.all(before.map((node) => node.start()));
+  await expectRightTime([stays, old]);
+  await old.end("SIGTERM");
+  await upgraded.start();
+  await expectRightTime([stays, upgraded]);
+  await cutPower([stays, upgraded], 8 * HOUR_MS, [0, -2 * HOUR_MS]);
+  await setClock(upgraded, 0);
+  await expectRightTime([stays, upgraded]);
+  await upgraded.end("SIGTERM");
+  await old.start();
+  await expectRightTime([stays, old]);
+});

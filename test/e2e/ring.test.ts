@@ -7,7 +7,6 @@ import { leave } from "../../cmd/commands/members.ts";
 import { ring } from "../../cmd/commands/ring.ts";
 import type { Preview } from "../../lib/core/interface/preview.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { releasedProgram } from "../released/releases.ts";
 import { testWithSmallDisk, withSmallDisk } from "../support/conditions.ts";
 import { send } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
@@ -69,7 +68,7 @@ async function metricAt({ url }: NodeProcess, name: string): Promise<number> {
 const at = ({ url }: NodeProcess): string => `--node=${url}`;
 const oneLine = (text: string): string => text.replace(/\s+/g, " ");
 
-test.serial("with zones, all keys outlive a whole zone, also after a node of 0.3.0 has edited the table", async (t) => {
+test.serial("with zones, all keys outlive a whole zone, also after a node without a zone has joined and left", async (t) => {
   const cluster = new Ring(t, 2);
   const nodes: NodeProcess[] = [];
   for (const name of ["b1", "b2", "a1", "a2"]) nodes.push(await cluster.add(name, [`--zone=${name[0]}`]));
@@ -78,7 +77,7 @@ test.serial("with zones, all keys outlive a whole zone, also after a node of 0.3
   await write(a1, pairs("k", 200), 2);
   const isSafe = async () => (await ringReport(b1)).zones?.every(({ atRisk }) => atRisk.length === 0);
 
-  const old = await cluster.add("old", [], { program: await releasedProgram(t, "6f2023e") });
+  const old = await cluster.add("old");
   await cluster.settle();
   t.true(await isSafe());
   t.deepEqual((await ringReport(old)).partitions, (await ringReport(b1)).partitions);

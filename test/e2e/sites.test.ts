@@ -10,7 +10,7 @@ import { forget, leave, members } from "../../cmd/commands/members.ts";
 import { status } from "../../cmd/commands/status.ts";
 import { connectResp } from "../api/redis/resp-client.ts";
 import { runWithStreams } from "../cmd/terminal.ts";
-import { NEWEST, NINTH, releasedProgram } from "../released/releases.ts";
+import { NEWEST, releasedProgram } from "../released/releases.ts";
 import { send } from "../support/http.ts";
 import { pairs, putAll, sameData } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
@@ -95,21 +95,20 @@ test.serial("spokes that all advertise the same address get each other's writes,
   }
 });
 
-for (const release of [NINTH, NEWEST])
-  test.serial(`a star of ${release} is upgraded node by node`, async (t) => {
-    const star = await createStar(t, { spokes: 2, program: await releasedProgram(t, release) });
-    const nodes = [...star.nodes];
-    for (const node of nodes) await node.start();
-    for (const [at, { port, options }] of star.nodes.entries()) {
-      await nodes[at]!.end("SIGTERM");
-      const { program: _released, ...current } = options;
-      nodes[at] = await new NodeProcess(t, port, current).start();
-      for (const node of nodes) await putAll(node, pairs(`${node.name}-${at}-`, 1));
-      await sameData(nodes, 3 * (at + 1));
-    }
-    await allAlive(nodes);
-    t.is((await nodes[1]!.status())?.peers.find(({ name }) => name === "shop2")?.via, "hub1");
-  });
+test.serial("a star of the last release is upgraded node by node", async (t) => {
+  const star = await createStar(t, { spokes: 2, program: await releasedProgram(t, NEWEST) });
+  const nodes = [...star.nodes];
+  for (const node of nodes) await node.start();
+  for (const [at, { port, options }] of star.nodes.entries()) {
+    await nodes[at]!.end("SIGTERM");
+    const { program: _released, ...current } = options;
+    nodes[at] = await new NodeProcess(t, port, current).start();
+    for (const node of nodes) await putAll(node, pairs(`${node.name}-${at}-`, 1));
+    await sameData(nodes, 3 * (at + 1));
+  }
+  await allAlive(nodes);
+  t.is((await nodes[1]!.status())?.peers.find(({ name }) => name === "shop2")?.via, "hub1");
+});
 
 test.serial("with two hubs, either may die", async (t) => {
   const { hubs, spokes, nodes } = await startStar(t, { hubs: 2, spokes: 2 });

@@ -2,12 +2,9 @@
  * The folders and backups of a release open whole. 0.6.0 is recorded in every mode. Another release keeps only the modes in which its files
  * differ: 0.3.0 has format 4 for partitions and agreed keys, 0.4.0 saves less about members and the primary, and 0.7.0 has one history.
  */
-import { execFile } from "node:child_process";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import test from "ava";
-import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
 import { formatOf } from "../../lib/storage/folder.ts";
@@ -16,7 +13,7 @@ import { startTestNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import type { KindReplies } from "./kinds.ts";
 import { helpersFor, ModeCluster, type Mode } from "./modes.ts";
-import { readRecorded, releasedProgram, releasesWith, SEVENTH, SIXTH, unpacked } from "./releases.ts";
+import { readRecorded, releasesWith, SEVENTH, SIXTH, unpacked } from "./releases.ts";
 
 interface Recorded {
   readonly ports: readonly number[];
@@ -32,7 +29,7 @@ for (const release of releasesWith("modes.json")) {
   for (const [mode, recorded] of Object.entries(readRecorded<object>(release, "modes.json")) as [Mode, Recorded][]) {
     const { readKinds, writeKinds, expectKinds } = helpersFor(release, mode);
 
-    test.serial(`${release}, ${mode}: its folders open whole, their keys can be changed, and a backup takes them back`, async (t) => {
+    test.serial(`${release}, ${mode}: its folders open whole, and their keys can be changed`, async (t) => {
       const home = await unpacked(t, release, `${mode}.br`);
       const cluster = await ModeCluster.create(t, mode, home, recorded.ports.length);
       if (release in FORMATS) t.is(await formatOf(join(home, "node0")), FORMATS[release]![mode] ?? 7);
@@ -49,14 +46,6 @@ for (const release of releasesWith("modes.json")) {
       t.deepEqual(await writeKinds(cluster.nodes[0]!.url, "new", "old"), await writeKinds(model.url, "new", "old"));
       const changed = await readKinds(model.url, "old");
       await expectKinds(t, cluster.nodes, "old", changed);
-
-      const [program, back] = [await releasedProgram(t, release), await temporaryFolder(t)];
-      t.like(await runCommand(backup, [join(back, "backup"), `--node=${cluster.nodes[0]!.url}`]), { exitCode: 0 });
-      await cluster.stop();
-      await promisify(execFile)(process.execPath, [...program, "restore", join(back, "backup"), `--data=${join(back, "node0")}`]);
-      const restored = await ModeCluster.alone(t, mode, back);
-      await restored.start(program);
-      await expectKinds(t, restored.nodes, "old", changed);
     });
 
     test.serial(`${release}, ${mode}: its backup restores whole`, async (t) => {

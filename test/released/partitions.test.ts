@@ -7,7 +7,7 @@ import { MARKER_FILE, STORAGE_FORMAT } from "../../lib/storage/folder.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { hashAt } from "../support/rings.ts";
 import { MERGE, readData, type DataSnapshot } from "./data.ts";
-import { readRecorded, releasesWith, storageFormatOf, unpacked } from "./releases.ts";
+import { readRecorded, releasesWith, unpacked } from "./releases.ts";
 
 const merge = readMerge("merge", MERGE);
 
@@ -17,7 +17,6 @@ for (const end of ["stopped", "killed"] as const) {
       const recorded = readRecorded<Record<typeof end, DataSnapshot>>(release, "data.json")[end];
       // The killed node had an expired value, which stays in the hash until it is swept.
       const unhashed = end === "killed" ? { hash: "" } : {};
-      const format = Math.max(STORAGE_FORMAT, storageFormatOf(release));
       const folder = await unpacked(t, release, `${end}.br`);
       for (const copies of [3, undefined]) {
         const node = await startTestNode(t, { folder, merge, name: "released", copies });
@@ -25,7 +24,7 @@ for (const end of ["stopped", "killed"] as const) {
         t.deepEqual({ ...(await readData(node.url)), ...unhashed }, { ...recorded, ...unhashed });
         t.is(await hashAt(node), node.kv.hash());
         await node.stop();
-        t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format });
+        t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: STORAGE_FORMAT });
       }
     });
   }

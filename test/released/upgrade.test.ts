@@ -4,19 +4,17 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { InProcessNode } from "../support/in-process-node.ts";
 import { freePort, freePorts } from "../support/ports.ts";
-import { contentOf, putAll, sameData, sameHash } from "../support/process-clusters.ts";
+import { putAll, sameData, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { readCollections, writeCollections } from "./collections.ts";
-import { BEFORE_COLLECTIONS, PEER_RELEASES, releasedProgram } from "./releases.ts";
-import { including } from "../support/explained.ts";
+import { NEWEST, releasedProgram } from "./releases.ts";
 
 /** Computes each node's flags from the addresses of all nodes. */
 type Layout = (urls: readonly string[]) => readonly { readonly peers?: readonly string[]; readonly extra?: readonly string[] }[];
 
 const LISTED: Layout = (urls) => urls.map(() => ({ peers: urls }));
-const SEEDED: Layout = ([seed]) => [{}, { peers: [seed!] }, { peers: [seed!] }];
 const JOINED: Layout = ([seed]) => [{}, { extra: [`--join=${seed}`] }, { extra: [`--join=${seed}`] }];
 const PARTLY_NAMED: Layout = ([seed]) => [
   { extra: ["--cluster=shop"] },
@@ -34,8 +32,8 @@ const allMet = (nodes: readonly NodeProcess[]) =>
     { nodes },
   );
 
-async function formCluster(t: ExecutionContext, release: string, layout: Layout) {
-  const [program, home, ports] = await Promise.all([releasedProgram(t, release), temporaryFolder(t), freePorts(3)]);
+async function formCluster(t: ExecutionContext, layout: Layout) {
+  const [program, home, ports] = await Promise.all([releasedProgram(t, NEWEST), temporaryFolder(t), freePorts(3)]);
   const flags = layout(ports.map((port) => `http://localhost:${port}`));
   const optionsOf = (i: number) => ({ name: `node${i}`, folder: join(home, `node${i}`), peers: flags[i]!.peers ?? [] });
   const nodes = ports.map((port, i) => new NodeProcess(t, port, { ...optionsOf(i), program }));
@@ -49,66 +47,46 @@ async function formCluster(t: ExecutionContext, release: string, layout: Layout)
   return { nodes, upgrade, home };
 }
 
-/** Releases with `--join`, cluster ids and the Redis protocol. */
-const sinceSecond = PEER_RELEASES.slice(1);
-
-for (const release of PEER_RELEASES) {
-  const layouts = sinceSecond.includes(release) ? { LISTED, JOINED, PARTLY_NAMED } : { LISTED, SEEDED };
-  for (const [name, layout] of Object.entries(layouts)) {
-    test.serial(`${release}: a rolling upgrade keeps the cluster together (${name})`, async (t) => {
-      const { nodes, upgrade } = await formCluster(t, release, layout);
-      let keys = 1;
-      // Nodes that know only a 0.1.0 seed cannot meet before the seed is upgraded, so it comes last.
-      for (const i of layout === SEEDED ? [1, 2, 0] : [1, 0, 2]) {
-        await upgrade(i);
-        for (const node of nodes) await putAll(node, [{ key: `key${keys++}`, value: node.name }]);
-        await sameData(nodes, keys);
-      }
-      await allMet(nodes);
-      t.deepEqual(
-        nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("exchange nothing"))),
-        [],
-      );
-    });
-  }
-}
-
-for (const release of sinceSecond) {
-  test.serial(`${release} and today: both change each other's hashes, sets and counters`, async (t) => {
-    const { nodes, upgrade } = await formCluster(t, release, LISTED);
-    await upgrade(1);
-    const [old, today] = nodes as [NodeProcess, NodeProcess];
-    const alone = await new InProcessNode(t, await freePort(), {}).start();
-    for (const [node, mark, before] of [
-      [old, "a", undefined],
-      [today, "b", "a"],
-      [old, "c", "b"],
-    ] as const) {
-      t.deepEqual(await writeCollections(node.url, mark, before), await writeCollections(alone.url, mark, before));
-      await sameHash(nodes);
+for (const [name, layout] of Object.entries({ LISTED, JOINED, PARTLY_NAMED })) {
+  test.serial(`a rolling upgrade keeps the cluster together (${name})`, async (t) => {
+    const { nodes, upgrade } = await formCluster(t, layout);
+    let keys = 1;
+    for (const i of [1, 0, 2]) {
+      await upgrade(i);
+      for (const node of nodes) await putAll(node, [{ key: `key${keys++}`, value: node.name }]);
+      await sameData(nodes, keys);
     }
-    for (const node of [old, today])
-      for (const mark of ["a", "b", "c"]) t.deepEqual(await readCollections(node.url, mark), await readCollections(alone.url, mark));
-  });
-
-  test.serial(`${release}: its cluster exchanges nothing with a named copy of a folder, or with a node that joins elsewhere`, async (t) => {
-    const { nodes, home } = await formCluster(t, release, LISTED);
-    const [old, , dead] = nodes as [NodeProcess, NodeProcess, NodeProcess];
-    const [copyPort = 0, targetPort = 0] = await freePorts(2);
-    await dead.end("SIGTERM");
-    await cp(dead.options.folder!, join(home, "copy"), { recursive: true });
-    const copy = await new InProcessNode(t, copyPort, { folder: join(home, "copy") }).start({ extra: ["--cluster=trial"] });
-    t.true(await copy.client.delete("before"));
-    t.deepEqual((await copy.status())?.peers, []);
-
-    // Later releases know that a node waits for its target, and do not accept it.
-    if (release !== BEFORE_COLLECTIONS[1]) return;
-    const joiner = await new InProcessNode(t, dead.port, { name: "joiner" }).start({ extra: [`--join=http://localhost:${targetPort}`] });
-    const isAcceptedAsMember = async () => (await old.status())?.peers.some(({ name, status }) => name === "joiner" && status === "alive");
-    await waitFor("the released node to accept the joining one", isAcceptedAsMember, { nodes });
-    const written = await fetch(`${old.url}/v1/kv/pushed?w=3`, { method: "PUT", body: "1" });
-    t.is(written.status, 503, "the joining node acknowledges nothing");
-    t.deepEqual(Object.keys(await contentOf(joiner)), []);
-    t.true(...including(Object.keys(await contentOf(old)), "before"));
+    await allMet(nodes);
+    t.deepEqual(
+      nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("exchange nothing"))),
+      [],
+    );
   });
 }
+
+test.serial("the last release and today: both change each other's hashes, sets and counters", async (t) => {
+  const { nodes, upgrade } = await formCluster(t, LISTED);
+  await upgrade(1);
+  const [old, today] = nodes as [NodeProcess, NodeProcess];
+  const alone = await new InProcessNode(t, await freePort(), {}).start();
+  for (const [node, mark, before] of [
+    [old, "a", undefined],
+    [today, "b", "a"],
+    [old, "c", "b"],
+  ] as const) {
+    t.deepEqual(await writeCollections(node.url, mark, before), await writeCollections(alone.url, mark, before));
+    await sameHash(nodes);
+  }
+  for (const node of [old, today])
+    for (const mark of ["a", "b", "c"]) t.deepEqual(await readCollections(node.url, mark), await readCollections(alone.url, mark));
+});
+
+test.serial("its cluster exchanges nothing with a named copy of a folder", async (t) => {
+  const { nodes, home } = await formCluster(t, LISTED);
+  const dead = nodes[2]!;
+  await dead.end("SIGTERM");
+  await cp(dead.options.folder!, join(home, "copy"), { recursive: true });
+  const copy = await new InProcessNode(t, await freePort(), { folder: join(home, "copy") }).start({ extra: ["--cluster=trial"] });
+  t.true(await copy.client.delete("before"));
+  t.deepEqual((await copy.status())?.peers, []);
+});

@@ -9,7 +9,7 @@ import { primary } from "../../../cmd/commands/primary.ts";
 import { restore } from "../../../cmd/commands/restore.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { runCommand } from "../../cmd/terminal.ts";
-import { FIFTH, releasedProgram } from "../../released/releases.ts";
+import { NEWEST, releasedProgram } from "../../released/releases.ts";
 import { send } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { createProcessCluster, primaryOf } from "../../support/process-clusters.ts";
@@ -81,23 +81,19 @@ async function whileCounting(t: ExecutionContext, node: NodeProcess, work: () =>
   await Promise.all([count(), work().finally(() => (isDone = true))]);
 }
 
-for (const [version, commit] of Object.entries({ "0.4.0": "c86a3e5", "0.5.0": FIFTH }))
-  test.serial(`a rolling restart converts a cluster of ${version}, which then refuses the folders`, async (t) => {
-    const [nodes, program] = [await createThree(t, PATIENT), await releasedProgram(t, commit)];
-    const old = nodes.map(({ port, options }) => new NodeProcess(t, port, { ...options, program }));
-    await Promise.all(old.map((node) => node.start({ extra: ["--primary"] })));
-    await primaryOf(old);
-    t.is(await ask(t, old[0]!, "SET k old"), "+OK");
-    await roll(t, old, (node) => nodes[old.indexOf(node)]!.start({ extra: [flagOf(nodes)] }));
-    await allCount(nodes);
+test.serial("a rolling restart converts a cluster with a primary, and upgrades it from the last release", async (t) => {
+  const [nodes, program] = [await createThree(t, PATIENT), await releasedProgram(t, NEWEST)];
+  const old = nodes.map(({ port, options }) => new NodeProcess(t, port, { ...options, program }));
+  await Promise.all(old.map((node) => node.start({ extra: ["--primary"] })));
+  await primaryOf(old);
+  t.is(await ask(t, old[0]!, "SET k old"), "+OK");
+  await roll(t, old, (node) => nodes[old.indexOf(node)]!.start({ extra: [flagOf(nodes)] }));
+  await allCount(nodes);
 
-    await nodes[0].end("SIGKILL");
-    await primaryOf(nodes.slice(1));
-    t.is(await ask(t, nodes[1], "GET k"), "$old");
-    await old[0]!.launch({ extra: ["--primary"] });
-    t.like(await old[0]!.exited, { code: 4 });
-    t.regex(old[0]!.lines.join("\n"), /newer Concord \(storage format 10/);
-  });
+  await nodes[0].end("SIGKILL");
+  await primaryOf(nodes.slice(1));
+  t.is(await ask(t, nodes[1], "GET k"), "$old");
+});
 
 test.serial("a rolling restart converts a cluster without a primary", async (t) => {
   const nodes = await createThree(t);

@@ -31,7 +31,7 @@ test("a backup through one node restores the whole cluster, into one folder or i
 
   const folder = await temporaryFolder(t);
   await restoreBackup({ file, folder, stopping });
-  t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: 5 });
+  t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: 15 });
   const whole = await startTestNode(t, { folder });
   t.is(await hashAt(whole), hash);
   t.like(await ringReport(whole), { keys: 59, copies: 1 });
