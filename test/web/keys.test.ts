@@ -272,7 +272,7 @@ test.serial("the page asks before it loses another field, a newer value, a field
   await asks(page, () => button(page, "New field").click(), /unsaved/);
   await redis("HSET h a theirs");
   await asks(page, () => submit(page, ["a"]), /changed this field to "theirs"/);
-  await asks(page, () => submit(page, ["b[0]"]), /already exists, with "2"/, "accept");
+  await asks(page, () => submit(page, ["b[0]"]), /already exists, with "2".*\n.*to "theirs"/, "accept");
   await holds("HGETALL h", "[$b[0] $mine]");
   t.regex(page.url(), /#keys\/h$/);
   t.deepEqual(faults, []);

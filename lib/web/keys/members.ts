@@ -172,7 +172,7 @@ export async function confirmedChange(
     if (page === undefined) questions.add("This key has been deleted, or has expired. Create it again?");
     else if (found?.etag !== shown?.etag) questions.add(questionAbout(SHAPES[type], shown, found));
   }
-  return [...questions].every((question) => confirm(question)) ? changeOf(ref, type, change, seen) : "declined";
+  return questions.size === 0 || confirm([...questions].join("\n")) ? changeOf(ref, type, change, seen) : "declined";
 }
 
 function questionAbout({ noun, textsOf }: MemberShape, shown: Member | undefined, found: Member | undefined): string {
