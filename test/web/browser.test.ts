@@ -405,6 +405,39 @@ test.serial("the Run view tells a cut link from a paused node, and counts the ke
   t.deepEqual(faults, []);
 });
 
+test.serial("the See view tells a collection's deletion as one, and lets a wiped node remove nothing", async (t) => {
+  const { port, url } = await startUp(t, 2);
+  const { page, faults } = await openPage(t, url);
+  const act = async (path: string) => t.true((await fetch(new URL(`/up/${path}`, url), { method: "POST" })).ok, path);
+  const ask = async (method: string, path: string, body?: string) =>
+    t.true(
+      (
+        await fetch(`http://localhost:${port}/v1/kv/${path}`, {
+          method,
+          headers: { "content-type": "application/json" },
+          ...(body && { body }),
+        })
+      ).ok,
+      path,
+    );
+  const advanceTo = (text: string) =>
+    waitFor(text, () => page.evaluate<string | undefined>(`(${stepUnlessShown(text)}) && document.querySelector(".say").textContent`));
+  await page.locator(".say").getByText("the nodes agree").waitFor();
+  await ask("PUT", "cart?type=hash&w=2", '{"a":1,"b":2}');
+  await ask("PUT", "kept?w=2", "1");
+  await act("wires/node1-node2/cut");
+  await ask("DELETE", "cart");
+  await advanceTo("deletes cart");
+  // The push of the deletion must have failed, or it would come before the repair.
+  await waitFor("node2 to count as down", async () => !(await (await fetch(`http://localhost:${port}/status`)).text()).includes('"alive"'));
+  await act("wires/node1-node2/join");
+  t.regex(await advanceTo("node1 sends what"), /not seen: the deletion of cart\..*node2 removes cart/);
+  await act("nodes/node2/wipe");
+  await advanceTo("node2 has lost its disk.");
+  t.regex(await advanceTo("node1 sends what"), /not seen: kept(?: and the deletion of cart)?\.(?!.*removes)/);
+  t.deepEqual(faults, []);
+});
+
 test.serial("the See view shows a partition, concurrent writes and the repair", async (t) => {
   const { port, url } = await startUp(t, 2);
   const { page, faults } = await openPage(t, url);

@@ -92,14 +92,14 @@ test("a repair names a deleted collection as a deletion, and a node removes only
     const nodes = Object.entries({ na: held, nb: { k: "1/b9" } }).map(
       ([name, keys]) => ({ name, api: "", url: "", state: "up", ours: true, ...holding(name, keys, "") }) as NodeSnapshot,
     );
-    const answer = { from: "nb", to: "na", entries: 3, puts: ["h", "k"], deletes: ["s"] };
+    const answer = { from: "nb", to: "na", entries: 3, puts: ["h", "k", "new"], shrunk: ["h"], deletes: ["s"] };
     const step = addEvents(beginStory({ nodes, wires: {} }), ["repair-answer", answer]).steps.at(-1)!;
     return { ...describeStep(step), label: step.messages[0]!.label };
   };
   t.deepEqual(answerTo({ h: "{}/b1" }), {
-    what: "nb sends what na has not seen: k, the deletion of s and the deletion of h.",
+    what: "nb sends what na has not seen: k, new, the deletion of s and more.",
     why: "na removes h: nb has seen that write but no longer has it, so it was deleted.",
-    label: "+k −s −h",
+    label: "+k +new −s −h",
   });
   t.regex(answerTo({}).why, /^na has nothing to remove/);
 });

@@ -75,11 +75,13 @@ export function namesOf(keys: Iterable<EntryKey>): string[] {
 function entriesIn(entries: readonly WireEntry[]): object {
   const puts = new Set<string>();
   const deletes = new Set<string>();
+  const shrunk = new Set<string>();
   for (const { key, record } of entries) {
     // Removing a member changes its key, and need not delete it.
     const names = record.length === 0 && !isMemberKey(key) ? deletes : puts;
+    if (record.length === 0 && names === puts && puts.size < NAMES_MAX) shrunk.add(nameOfEntry(key));
     if (names.size < NAMES_MAX) names.add(nameOfEntry(key));
     else if (puts.size + deletes.size >= 2 * NAMES_MAX) break;
   }
-  return { entries: entries.length, puts: [...puts], deletes: [...deletes] };
+  return { entries: entries.length, puts: [...puts], deletes: [...deletes], ...(shrunk.size > 0 && { shrunk: [...shrunk] }) };
 }

@@ -22,6 +22,8 @@ export interface ClusterEventData {
   readonly partition?: number | undefined;
   readonly puts?: readonly string[];
   readonly deletes?: readonly string[];
+  /** Those of `puts` that lose members. */
+  readonly shrunk?: readonly string[];
   readonly changed?: readonly string[];
   readonly between?: readonly [string, string];
   readonly cut?: boolean;

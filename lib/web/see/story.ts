@@ -88,8 +88,9 @@ function isSamePair(one: Ends, other: Ends): boolean {
 
 /** A collection's deletion travels as removals of its members, which a node reports as changes of the key. */
 function withDeletedCollections({ data, ...event }: ClusterEvent, now: ClusterSnapshot): ClusterEvent {
-  const { puts = [], deletes = [] } = data;
-  const gone = puts.filter((key) => versionAt(nodeIn(now, data.from), key) === "");
+  const { puts = [], deletes = [], shrunk = [] } = data;
+  // The sender's report can lag, so a key that it does not show may also be new.
+  const gone = shrunk.filter((key) => versionAt(nodeIn(now, data.from), key) === "");
   return { ...event, data: { ...data, puts: puts.filter((key) => !gone.includes(key)), deletes: [...new Set([...deletes, ...gone])] } };
 }
 
