@@ -64,18 +64,7 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
             <option value="file">File</option>
           </select>
         </label>
-        <label>
-          Expires after{" "}
-          <input
-            type="number"
-            min="1"
-            step="any"
-            placeholder="never"
-            value={seconds}
-            onInput={({ currentTarget }) => setSeconds(currentTarget.value)}
-          />{" "}
-          s
-        </label>
+        <Expiry seconds={seconds} onInput={setSeconds} />
       </div>
       {type === "file" ? (
         <input type="file" aria-label="File" onChange={({ currentTarget }) => setFile(currentTarget.files?.[0])} />
@@ -105,6 +94,16 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
       </div>
       {isReady && <Curl client={client} request={request} />}
     </form>
+  );
+}
+
+function Expiry({ seconds, onInput }: { readonly seconds: string; readonly onInput: (seconds: string) => void }) {
+  return (
+    <label>
+      Expires after{" "}
+      <input type="number" min="1" step="any" placeholder="never" value={seconds} onInput={(event) => onInput(event.currentTarget.value)} />{" "}
+      s
+    </label>
   );
 }
 
