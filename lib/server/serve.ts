@@ -85,7 +85,7 @@ export async function startOn(
     if (options.mqtt !== undefined) broker = await (await import("./links/mode.ts")).openBrokerAccess(options.mqtt);
     const resources = { parts, name, address, peers, log, access, server, broker, random: createSystemRandom() };
     const { folder } = options;
-    const disk = folder === undefined || options.storage !== undefined ? undefined : await openDiskStorage({ folder });
+    const disk = folder === undefined || options.storage !== undefined ? undefined : await openDiskStorage({ folder, log });
     storage = withCopies(options.storage ?? disk ?? createMemoryStorage());
     if (folder !== undefined) await revokeMayDelete(folder);
     const hasFolder = folder !== undefined && disk !== undefined;

@@ -198,7 +198,7 @@ test("a large, mostly empty file is compacted automatically, with a delay after 
   let writtenRows = 0;
   const calls: string[] = [];
   const disk = {
-    usage: () => ({ rows: 0, bytes, freeBytes, writtenRows, isOld: false }),
+    usage: () => ({ rows: 0, bytes, freeBytes, writtenRows }),
     async compact() {
       calls.push("compact");
       if (failure !== undefined) throw failure;

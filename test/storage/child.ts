@@ -1,6 +1,7 @@
 /**
  * A child process for disk tests: `engine-child.ts <what> <folder> <engine>`. It prints JSON lines.
  *
+ * - open: opens the folder, reports that, and closes it.
  * - hold: opens the folder, reports that, and waits to be killed.
  * - count: writes batches, and reports each acknowledgement.
  * - three: like count, but stops writing after three batches and waits to be killed.
@@ -54,6 +55,7 @@ export async function main(what: string | undefined, folder: string, engine: Dis
     return;
   }
   say({ open: true });
+  if (what === "open") return storage.close();
   if (what === "burst") {
     // A burst starts only if a segment fills quickly. A frozen timer makes that independent of the machine's speed.
     const frozenMs = performance.now();

@@ -79,30 +79,27 @@ const bound = fc.oneof(
 );
 const batch = fc.array(fc.record({ key, value }), { maxLength: 25, size: "max" });
 
-for (const age of ["new", "old"] as const) {
-  test(`a file that is ${age} reads like a plain storage, also after it is opened again`, async (t) => {
-    const ranges = fc.array(fc.tuple(bound, bound, fc.nat(20)), { minLength: 6 });
-    const property = fc.asyncProperty(fc.array(batch, { minLength: 1, maxLength: 4 }), ranges, async (batches, asked) => {
-      const [file, model] = [createFile(), createMemoryStorage()];
-      const old = [put(indexAt("oooooooo", 1), "a"), { key: "eold", value: encodeSiblings([SIBLING]) }];
-      if (age === "old") for (const storage of [file, model]) await storage.write(old);
-      const written = new LeanStorage(file);
-      await Promise.all(batches.flatMap((rows) => [written.write(rows), model.write(rows)]));
-      for (const lean of [written, new LeanStorage(file)]) {
-        assert.equal(lean.hasOldIndex, age === "old");
-        for (const { key: name } of [...old, ...batches.flat()]) assert.equal(text(lean.get(name)), text(model.get(name)));
-        for (const [from, to, limit] of [...asked, ["", END, 1_000] as const]) {
-          for (const method of ["range", "rangeBack"] as const) {
-            const [page, expected] = [lean[method](from, to, limit), model[method]!(from, to, limit)];
-            assert.deepEqual([shown(page.rows), page.more], [shown(expected.rows), expected.more]);
-          }
-          assert.equal(lean.count(from, to, 1_000).count, walk(model, from, to).length);
+test("a file reads like a plain storage, also after it is opened again", async (t) => {
+  const ranges = fc.array(fc.tuple(bound, bound, fc.nat(20)), { minLength: 6 });
+  const property = fc.asyncProperty(fc.array(batch, { minLength: 1, maxLength: 4 }), ranges, async (batches, asked) => {
+    const [file, model] = [createFile(), createMemoryStorage()];
+    const whole = [{ key: "ewhole", value: encodeSiblings([SIBLING]) }];
+    for (const storage of [file, model]) await storage.write(whole);
+    const written = new LeanStorage(file);
+    await Promise.all(batches.flatMap((rows) => [written.write(rows), model.write(rows)]));
+    for (const lean of [written, new LeanStorage(file)]) {
+      for (const { key: name } of [...whole, ...batches.flat()]) assert.equal(text(lean.get(name)), text(model.get(name)));
+      for (const [from, to, limit] of [...asked, ["", END, 1_000] as const]) {
+        for (const method of ["range", "rangeBack"] as const) {
+          const [page, expected] = [lean[method](from, to, limit), model[method]!(from, to, limit)];
+          assert.deepEqual([shown(page.rows), page.more], [shown(expected.rows), expected.more]);
         }
+        assert.equal(lean.count(from, to, 1_000).count, walk(model, from, to).length);
       }
-    });
-    await holdsAsync(t, property, { numRuns: 80 });
+    }
   });
-}
+  await holdsAsync(t, property, { numRuns: 80 });
+});
 
 test("bytes that are almost a record come back unchanged", async (t) => {
   const whole = encodeSiblings([{ ...SIBLING, value: Buffer.alloc(130) }]);
@@ -246,13 +243,13 @@ test("if both copies of an origin break, its keys wait for a peer and are not de
   await holdsAsync(t, property, { numRuns: 20 });
 });
 
-test("a row whose key is damaged into an index key does not make a file look old, or block a range", async (t) => {
+test("a row whose key is damaged into an index key does not block a range", async (t) => {
   const file = createFile();
   await new LeanStorage(file).write([put(indexAt(ONE, 20), "k")]);
   await file.write([put(indexAt(ONE, 1), "stray")]);
   damage(file, indexAt(ONE, 1));
   const lean = new LeanStorage(file);
-  t.deepEqual([lean.hasOldIndex, shown(lean.range("", END, 10).rows)], [false, [[indexAt(ONE, 20), "k"]]]);
+  t.deepEqual(shown(lean.range("", END, 10).rows), [[indexAt(ONE, 20), "k"]]);
 });
 
 test("a compacted file holds a key of 16 + 80 bytes in under 180 bytes, and both copies of its origin", async (t) => {

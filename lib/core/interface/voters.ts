@@ -31,7 +31,7 @@ export interface VoterRecord {
   readonly list: VoterList;
   /** The name under which this node was admitted, with that seat's epoch. Undefined while its vote does not count. */
   readonly admittedAs: string | undefined;
-  /** No promise of this node is longer. Missing until it takes part in a claim, and in the records of 0.6.0. */
+  /** No promise of this node is longer. Missing until it takes part in a claim. */
   readonly leaseMs?: number | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Decides when to compact the data file: on request, to convert it from an older format, and when more than half of a large file is free. */
+/** Decides when to compact the data file: on request, and when more than half of a large file is free. */
 import type { CompactionView } from "../../core/interface/status.ts";
 import type { Rest } from "../../core/pace.ts";
 import type { Clock, Log } from "../../core/ports.ts";
@@ -41,7 +41,7 @@ export function createCompactions({ disk, clock, log, stopping, rest, scrub }: C
   /** The rows written until the last check. */
   let checkedRows = 0;
   let last: CompactionView["last"];
-  let nextCheckMs = clock.now().monotonicMs + (disk?.usage()?.isOld === true ? 0 : CHECK_EVERY_MS);
+  let nextCheckMs = clock.now().monotonicMs + CHECK_EVERY_MS;
 
   let usage: ReturnType<CompactableStorage["usage"]>;
   let usageMs = -Infinity;
@@ -58,7 +58,6 @@ export function createCompactions({ disk, clock, log, stopping, rest, scrub }: C
     const { wallMs: atMs, monotonicMs } = clock.now();
     const begun = { number, atMs, bytesBefore: storage.usage()?.bytes ?? 0 };
     const tookMs = (): number => Math.round(clock.now().monotonicMs - monotonicMs);
-    if (storage.usage()?.isOld === true) log.write("info", "converting the data file to the current storage format, by a compaction");
     try {
       const { bytesBefore, bytesAfter } = await storage.compact(stopping, (sliceMs, rows) => {
         records += rows;
@@ -113,7 +112,7 @@ export function createCompactions({ disk, clock, log, stopping, rest, scrub }: C
       const isInUse = (now.writtenRows - checkedRows) * PAGE_BYTES >= now.freeBytes;
       checkedRows = now.writtenRows;
       const isWasteful = !isInUse && now.bytes >= FILE_BYTES_MIN && now.freeBytes > EMPTY_SHARE_MIN * now.bytes;
-      if (now.isOld || isWasteful) begin(disk);
+      if (isWasteful) begin(disk);
     },
   };
 }

@@ -48,7 +48,7 @@ export function markStorageIn(folder: string, log: Log): MarkStorage {
   };
 }
 
-/** Releases up to 0.9.0 leave an empty file while they wait. */
+/** An empty or damaged file still shows that the node was waiting, but not for whom. */
 export function markIn(folder: string): FillingMark | undefined {
   const file = join(folder, FILLING_FILE);
   if (!existsSync(file)) return undefined;

@@ -4,7 +4,7 @@
  *   origin       count, incarnation, high bytes of the counter and of the time, whether it expires, writer, media type
  *   lean entry   0, id, low bytes of the counter and of the time, tick, expiry (if any), hash, value
  *
- * Any record may also be stored whole, as in older formats. It starts with its number of values, which is never 0.
+ * Any record may also be stored whole. It starts with its number of values, which is never 0.
  */
 import { afterVarint, copyBytes, putVarint, uint32At, varintBytes } from "../../core/data/bytes.ts";
 import { CLOSING_BRACKET, COUNTER_AT, DIGEST_BYTES, STAMP_AT, TICK_AT } from "../../core/data/codec.ts";

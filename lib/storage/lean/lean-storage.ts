@@ -1,13 +1,9 @@
 /**
  * Translates between the rows of a store (core/data/layout.ts) and the leaner rows of the data file. Entries name an origin instead of
  * repeating it (lean-entry.ts), and the index is kept in blocks (index-block.ts). The WAL, backups and peers see none of this.
- *
- * A file of an older format has one row per dot, and keeps its index in that form. A compaction converts it, because it copies the store's
- * rows into a new file. The file has no flag for its form, which could be lost: one intact row of the old index shows it.
  */
 import { ENTRY, INDEX, prefixEnd } from "../../core/data/layout.ts";
-import { kindOfKey, kindsIn, PARTITIONED_CODE, prefixOf } from "../../core/partitions/partition-rows.ts";
-import { allPartitions, PARTITIONS_MAX } from "../../core/partitions/slots.ts";
+import { kindOfKey, kindsIn, PARTITIONED_CODE } from "../../core/partitions/partition-rows.ts";
 import type { Storage, StorageBatch, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
@@ -28,14 +24,12 @@ import {
   type ChangedSlots,
 } from "./index-block.ts";
 import { addEntry, recordOf } from "./lean-entry.ts";
-import { ORIGIN_PREFIXES, Origins } from "./origins.ts";
+import { isOriginKey, ORIGIN_PREFIXES, Origins } from "./origins.ts";
 
 const ENTRY_CODE = ENTRY.charCodeAt(0);
 const INDEX_CODE = INDEX.charCodeAt(0);
 
 export class LeanStorage implements Storage {
-  /** The index has one row per dot. */
-  readonly hasOldIndex: boolean;
   readonly #below: KeyedStorage;
   readonly #origins: Origins;
   /** The last write. A block is read before it is changed, so each write waits for the one before it. */
@@ -48,11 +42,10 @@ export class LeanStorage implements Storage {
   constructor(below: KeyedStorage, isLoading = false) {
     this.#below = below;
     this.#origins = new Origins(below, isLoading);
-    this.hasOldIndex = hasOldIndex(below);
   }
 
   get(key: StorageKey): Uint8Array | undefined {
-    if (this.hasOldIndex || !isIndexKey(key)) {
+    if (!isIndexKey(key)) {
       const stored = this.#below.get(key);
       const value = stored !== undefined && kindOfKey(key) === ENTRY_CODE ? recordOf(key, stored, this.#origins) : stored;
       if (value instanceof DamagedRecordError) throw value;
@@ -113,7 +106,7 @@ export class LeanStorage implements Storage {
     const indexRows: number[] = [];
     for (let row = 0; row < source.end; row = source.after(row)) {
       if (source.kindOf(row) === ENTRY_CODE) addEntry(target, source, row, this.#origins);
-      else if (!this.hasOldIndex && isIndexRow(source, row)) indexRows.push(row);
+      else if (isIndexRow(source, row)) indexRows.push(row);
       else target.addRow(source, row);
     }
     for (const [key, rows] of groupByBlock(source, indexRows)) this.#blockAt(key).addChanged(target, key, source, rows);
@@ -130,19 +123,14 @@ export class LeanStorage implements Storage {
     const last = blockAround(to);
     const storedFrom = first < from ? first : from;
     const storedTo = last !== undefined && last >= to ? after(last) : to;
-    const isInIndex = !this.hasOldIndex && kindOfKey(from) === INDEX_CODE;
+    const isInIndex = kindOfKey(from) === INDEX_CODE;
     const wantedStored = isInIndex ? () => Math.ceil(wanted() / SLOTS) : wanted;
     for (const stored of rowsIn(this.#below, storedFrom, storedTo, isBack, wantedStored)) {
       if (isBlockKey(stored.key)) {
         for (const row of rowsOfBlock(stored, isBack)) if (from <= row.key && row.key < to) yield row;
-      } else if (from <= stored.key && stored.key < to && !this.#isHidden(stored.key)) yield this.#expand(stored);
+      } else if (from <= stored.key && stored.key < to && !isHidden(stored.key)) yield this.#expand(stored);
     }
     return undefined;
-  }
-
-  /** Among blocks, a row with an index key can only be one whose key is damaged. No write could remove it. */
-  #isHidden(key: StorageKey): boolean {
-    return key.startsWith(ORIGIN_PREFIXES[0]) || key.startsWith(ORIGIN_PREFIXES[1]) || (!this.hasOldIndex && isIndexKey(key));
   }
 
   #expand(stored: RowOrDamage): RowOrDamage {
@@ -150,6 +138,11 @@ export class LeanStorage implements Storage {
     const value = recordOf(stored.key, stored.value, this.#origins);
     return value instanceof DamagedRecordError ? value : { key: stored.key, value };
   }
+}
+
+/** Among blocks, a row with an index key can only be one whose key is damaged. No write could remove it. */
+function isHidden(key: StorageKey): boolean {
+  return isOriginKey(key) || isIndexKey(key);
 }
 
 function groupByBlock(pack: RowPack, indexRows: readonly number[]): Map<StorageKey, ChangedSlots> {
@@ -189,14 +182,4 @@ function mayHoldIndex(from: StorageKey, to: StorageKey): boolean {
   const [first, end, isPrefixed] = kindsIn(from, to);
   const includes = (kind: number): boolean => first <= kind && kind < end;
   return includes(INDEX_CODE) || (!isPrefixed && includes(PARTITIONED_CODE));
-}
-
-/** The first intact row of any store's index decides. */
-function hasOldIndex(below: Storage): boolean {
-  for (const store of ["", ...allPartitions(PARTITIONS_MAX).map(prefixOf)]) {
-    for (const row of rowsIn(below, store + INDEX, store + prefixEnd(INDEX), false, () => 1)) {
-      if (!(row instanceof DamagedRecordError) && (isIndexKey(row.key) || isBlockKey(row.key))) return isIndexKey(row.key);
-    }
-  }
-  return false;
 }

@@ -81,6 +81,10 @@ export class Origins {
   }
 }
 
+export function isOriginKey(key: StorageKey): boolean {
+  return key.startsWith(ORIGIN_PREFIXES[0]) || key.startsWith(ORIGIN_PREFIXES[1]);
+}
+
 function keyOf(prefix: string, id: number): StorageKey {
   return prefix + String.fromCharCode(id >>> 24, (id >>> 16) & 255, (id >>> 8) & 255, id & 255);
 }

@@ -26,7 +26,8 @@ import { withCopies, type RunningCopy } from "../backup/online-copy.ts";
 export interface LmdbHandle extends KeyedStorage {
   /** A read or write has found the tree damaged. */
   readonly isDamaged: () => boolean;
-  readonly hasOldIndex: boolean;
+  /** The rows in the form that they have in the file. */
+  readonly stored: Storage;
 }
 
 /** Says when searches are verified (search-check.ts): always, until the node replaces the function. */
@@ -39,8 +40,13 @@ type AfterSlice = (tookMs: number, rows: number) => Promise<void>;
 
 export interface CompactableStorage extends KeyedStorage {
   readonly searches: Searches;
-  /** Rejects with `disk-full`, with `overloaded` if a compaction is running, or with the storage's error. The data is unchanged then. */
-  readonly compact: (stopping: AbortSignal, rest?: AfterSlice) => Promise<Compaction>;
+  /**
+   * Rejects with `disk-full`, with `overloaded` if a compaction is running, or with the storage's error. The data is unchanged then.
+   * `source`: the rows of the new file, for a migration. Nothing may be written meanwhile.
+   */
+  readonly compact: (stopping: AbortSignal, rest?: AfterSlice, source?: Storage) => Promise<Compaction>;
+  /** The file as LMDB holds it, until the next compaction. */
+  readonly stored: () => Storage;
   /** Undefined if the data file has an unknown LMDB version. */
   readonly usage: () => DataFileUsage | undefined;
 }
@@ -48,8 +54,6 @@ export interface CompactableStorage extends KeyedStorage {
 export interface DataFileUsage extends FileUsage {
   /** The rows written since the storage was opened. */
   readonly writtenRows: number;
-  /** The file was written in an older format, and a compaction would convert it. */
-  readonly isOld: boolean;
 }
 
 export interface Compaction {
@@ -118,14 +122,14 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     await syncFolder(folder);
   };
 
-  const compact = async (stopping: AbortSignal, rest: AfterSlice): Promise<Compaction> => {
+  const compact = async (stopping: AbortSignal, rest: AfterSlice, source?: Storage): Promise<Compaction> => {
     const before = readUsage(file);
     if (before === undefined) throw new ConcordError("storage-failed", `${file} has an unknown LMDB format version`);
     const reserve = Math.max(reserveLeft(folder), Math.min(RESERVE_BYTES, diskBytes(folder) / 4) - before.freeBytes / 2);
     checkSpace(folder, reserve + LARGER_SHARE * (before.bytes - before.freeBytes));
     // Freeing a large file can take a second. This handle moves that work from the rename to a worker thread, except on Windows, where it would block the rename.
     const oldFile = process.platform === "win32" ? undefined : await open(file);
-    const copied = storage;
+    const copied = source === undefined ? storage : withCopies(source);
     const copy = copied.beginCopy();
     let fresh: LmdbHandle | undefined;
     try {
@@ -165,6 +169,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
   await rm(newFolder, { recursive: true, force: true });
   return {
     searches: options.searches,
+    stored: () => lmdb.stored,
     get: (key) => lmdb.get(key),
     range: (from, to, limit) => lmdb.range(from, to, limit),
     rangeBack: (from, to, limit) => lmdb.rangeBack!(from, to, limit),
@@ -178,15 +183,15 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
       await written.finally(() => writes.delete(written));
     },
     close: () => (closing ??= close()),
-    compact(stopping, rest = () => nextRound()) {
+    compact(stopping, rest = () => nextRound(), source) {
       if (closing !== undefined) return Promise.reject(new ConcordError("stopping", "the storage is closed"));
       if (compacting !== undefined) return Promise.reject(new ConcordError("overloaded", "the data file is already being compacted"));
-      compacting = compact(stopping, rest).finally(() => (compacting = undefined));
+      compacting = compact(stopping, rest, source).finally(() => (compacting = undefined));
       return compacting;
     },
     usage() {
       const usage = readUsage(file);
-      return usage && { ...usage, writtenRows, isOld: lmdb.hasOldIndex };
+      return usage && { ...usage, writtenRows };
     },
   };
 }

@@ -87,7 +87,7 @@ interface Range {
 }
 
 /** The rows as they are stored. Do not call `write` or `close` while a write is under way. */
-type LmdbFile = Omit<LmdbHandle, "hasOldIndex">;
+type LmdbFile = Omit<LmdbHandle, "stored">;
 
 /** Rejects with ConcordError `foreign`, `newer-format`, `locked`, `damaged`, `disk-full` or `storage-failed`. */
 export async function openLmdbStorage({ folder, isLoading }: LmdbStorageOptions): Promise<CompactableStorage> {
@@ -116,7 +116,7 @@ export async function openLmdbStorage({ folder, isLoading }: LmdbStorageOptions)
 async function openLean(path: string, searches: Searches, isLoading = false): Promise<LmdbHandle> {
   const file = await openLmdbFile(path, searches);
   try {
-    return Object.assign(new LeanStorage(file, isLoading), { isDamaged: file.isDamaged });
+    return Object.assign(new LeanStorage(file, isLoading), { isDamaged: file.isDamaged, stored: file });
   } catch (error) {
     await file.close();
     throw error;

@@ -137,7 +137,7 @@ test("the stored rows follow every change, also across restarts", async (t) => {
         assertSame(loadContext(reader), plain);
         for (const { key, value } of reader.range("c", "d", 1_000).rows) assert.ok(Buffer.from(value).equals(rows.valueAt(context, key)!));
         if (restarts) context = loadContext(reader);
-        if (restarts) rows = new ContextRows({ reader, context });
+        if (restarts) rows = new ContextRows(context);
       }
     }),
   );

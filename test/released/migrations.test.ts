@@ -1,0 +1,35 @@
+/** Each recorded folder is converted by a start or a rescue, and the last release still opens the result. */
+import { join } from "node:path";
+import test from "ava";
+import { restore } from "../../cmd/commands/restore.ts";
+import { scrub } from "../../cmd/commands/scrub.ts";
+import { openDiskStorage } from "../../lib/storage/disk.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { freePort } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { MERGE, readData, type DataSnapshot } from "./data.ts";
+import { NEWEST, readRecorded, releasedProgram, releasesWith, unpacked } from "./releases.ts";
+
+for (const [end, how] of [
+  ["stopped", "start"],
+  ["killed", "start"],
+  ["killed", "rescue"],
+] as const) {
+  for (const release of releasesWith(`${end}.br`)) {
+    test.serial(`${release}, ${end}: after a ${how} of this version, the last release finds the same data, and no damage`, async (t) => {
+      const old = await unpacked(t, release, `${end}.br`);
+      const folder = how === "start" ? old : join(await temporaryFolder(t), "data");
+      if (how === "start") await (await openDiskStorage({ folder })).close();
+      else t.like(await runCommand(restore, [old, `--data=${folder}`]), { exitCode: 0 });
+      const node = new NodeProcess(t, await freePort(), { folder, name: "released", program: await releasedProgram(t, NEWEST) });
+      await node.start({ extra: [`--merge=${MERGE}`] });
+      // The killed node had an expired value, which stays in the hash until it is swept.
+      const unhashed = end === "killed" ? { hash: "" } : {};
+      const recorded = readRecorded<Record<typeof end, DataSnapshot>>(release, "data.json")[end];
+      t.deepEqual({ ...(await readData(node.url)), ...unhashed }, { ...recorded, ...unhashed });
+      t.like(await runCommand(scrub, [`--node=${node.url}`]), { exitCode: 0 });
+      t.notRegex(node.lines.join("\n"), /rebuil|(?<!no )damage|converting/);
+    });
+  }
+}
