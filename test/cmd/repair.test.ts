@@ -64,7 +64,7 @@ test("a dry run previews both sides and changes nothing; a real run prints a rec
   const [first, second, third, fourth] = done.stdout.split("\n");
   t.is(first, `from ${b.address} by delta: complete`);
   t.is(second, "delta, because the contexts show what is missing");
-  t.is(third, "13 values differed: 8 entries received, 0 values removed");
+  t.is(third, "13 values differed: 8 entries received, 1 value removed");
   t.is(fourth, "the peer lacks 3 values from this node and will fetch them itself");
   const again = JSON.parse((await run("--peer=b", "--json")).stdout) as RepairReceipt;
   t.like(again, { result: "joined", entriesIn: 0, differences: 3, peer: b.address });
