@@ -39,6 +39,8 @@ export interface PeerFacts {
   readonly clockAheadMs?: number;
   /** How far its cluster time is ahead of this node's, if they clearly differ. */
   readonly timeAheadMs?: number;
+  /** Its merge rules differ from this node's. */
+  readonly hasOtherMergeRules?: true;
   /** A proxy has refused its request of this size to this node. */
   readonly refusedBytes?: number;
 }

@@ -1,7 +1,10 @@
 /** What this node knows about a peer without asking for its status. For a spoke, which it cannot ask, that is all that operators see. */
+import { hash } from "node:crypto";
 import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import { downCauseOf } from "../../core/interface/problem-codes.ts";
 import type { PeerFacts } from "../../core/interface/status.ts";
+import type { Policies } from "../../core/policy/names.ts";
+import { publishedField, type Publish } from "../bulletin.ts";
 import type { Refusal } from "./denials.ts";
 
 /** A smaller offset may be the delay of a congested link. */
@@ -9,7 +12,19 @@ const CLOCK_ERROR_MS = 30_000;
 
 export type FactsOf = (member: Peer) => PeerFacts;
 
-export function createPeerFacts({ members, time }: Replica, refusalOf: (id: string) => Refusal | undefined): FactsOf {
+/** Also publishes what the peers need for their facts about this node. */
+export function createPeerFacts(
+  replica: Replica,
+  refusalOf: (id: string) => Refusal | undefined,
+  { rules }: Policies,
+  publish: Publish,
+): FactsOf {
+  const { members, time } = replica;
+  const mergeRules = hash("sha256", JSON.stringify(rules.map(({ prefix, policy }) => `${prefix}=${policy}`).sort()), "base64url").slice(
+    0,
+    8,
+  );
+  publish({ mergeRules });
   const factsIfUp: FactsOf = (member) => {
     const { unfit, refusedBytes } = member;
     const [clockAheadMs = 0, timeAheadMs] = [time.clockAheadMs(member), time.timeAheadMs(member)];
@@ -19,6 +34,7 @@ export function createPeerFacts({ members, time }: Replica, refusalOf: (id: stri
       ...(Math.abs(clockAheadMs) > CLOCK_ERROR_MS && { clockAheadMs: Math.round(clockAheadMs) }),
       ...(timeAheadMs !== undefined && { timeAheadMs: Math.round(timeAheadMs) }),
       ...(refusedBytes !== undefined && { refusedBytes }),
+      ...((publishedField(replica.reportOf(member), "mergeRules") ?? mergeRules) !== mergeRules && { hasOtherMergeRules: true }),
     };
   };
   const factsIfDown: FactsOf = ({ id, isSpoke, sinceMs, lastSeenMs, whyDown }) => {
