@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 import { DELIVERY_LAW } from "../api/delivery/law.ts";
+import { CONFLICT_LAWS } from "../cluster/kv/conflict-laws.ts";
 import { play } from "../cluster/primary/scenario.ts";
 import { LAWS } from "../core/collections/schedule-laws.ts";
 import { foundPlan } from "./mutant-seeds.ts";
@@ -29,7 +30,7 @@ process.on("message", (trial: Trial) => void run(trial).then((violation) => setI
 async function run({ bug, seed, faults, ring, primary, laws, scenario, plan }: Trial): Promise<TrialResult> {
   Object.assign(globalThis, { plantedBug: bug });
   if (scenario !== undefined) return checkScenario(scenario);
-  if (laws !== undefined) return checkLaws(laws === "delivery" ? [DELIVERY_LAW] : LAWS, seed);
+  if (laws !== undefined) return checkLaws(laws === "delivery" ? [DELIVERY_LAW] : laws === "conflicts" ? CONFLICT_LAWS : LAWS, seed);
   // Four nodes are enough for every move, and keep a run short.
   const limits = ring !== undefined ? { faults, ring, nodes: 4 } : { faults, primary };
   return (await simulate(plan === undefined ? generatePlan(seed, limits) : foundPlan(plan, seed))).failure ?? {};

@@ -5,6 +5,7 @@
  * `find` must occur exactly once. Otherwise the command fails, which keeps this table in step with the code.
  */
 import { COLLECTION_MUTANTS } from "./mutants-of-collections.ts";
+import { CONFLICT_MUTANTS } from "./mutants-of-conflicts.ts";
 import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
 import { DELIVERY_MUTANTS } from "./mutants-of-delivery.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
@@ -255,9 +256,9 @@ const merging: readonly Mutant[] = [
   {
     name: "a merging write absorbs only the values that its writer read",
     file: "lib/core/store/local-write.ts",
-    find: "return stored(policy, { contentType, value, held, read: observed, expiries, dot, stamp });",
+    find: "return stored(policy, { contentType, value, held, read: observed,",
     replace: `const readHeld = observed === undefined ? held : held.filter((sibling) => includesDot(observed, sibling.dot));
-  return stored(policy, { contentType, value, held: readHeld, read: observed, expiries, dot, stamp });`,
+  return stored(policy, { contentType, value, held: readHeld, read: observed,`,
   },
   {
     name: "an increment starts from zero",
@@ -274,8 +275,8 @@ const merging: readonly Mutant[] = [
   {
     name: "a resolved key stays in the list of conflicts",
     file: "lib/core/store/live-set.ts",
-    find: "if (siblings.length > 1 !== before.length > 1) this",
-    replace: "if (siblings.length > 1) this",
+    find: "if (isListed !== mayConflict(before)) this",
+    replace: "if (isListed) this",
   },
   {
     name: "an empty key accepts a value that was already seen",
@@ -334,6 +335,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TOUCH_MUTANTS,
   ...PARTS_MUTANTS,
   ...COLLECTION_MUTANTS,
+  ...CONFLICT_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...TIME_MUTANTS,
   ...[...operations, ...reads, ...merging],

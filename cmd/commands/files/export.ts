@@ -52,6 +52,7 @@ export const exportCommand = createCommand({
     const target = (await namesStream(out, stdout)) ? toOutput(printableOutput(stdout)) : await toFile(out);
     let keys = 0;
     let lost = 0;
+    const hiding = new Set<string>();
     let isUnconfirmed = false;
     try {
       await withFailoverClient(connection, async (client) => {
@@ -66,6 +67,7 @@ export const exportCommand = createCommand({
         )) {
           const lines = withoutPrefix(withoutLostKeys(received), stored);
           lost += received.count - lines.count;
+          for (const key of keysHidingValues(lines)) hiding.add(key);
           await target.write(writer.add(lines));
           progress.show("export", (keys += lines.count), total);
         }
@@ -83,6 +85,10 @@ export const exportCommand = createCommand({
     const warnings = writer.warnings();
     for (const warning of warnings) progress.log(`warning: ${warning}`);
     if (warnings.length > 0) progress.log("an export without --format keeps everything");
+    if (hiding.size > 0) {
+      const which = `${hiding.size}, such as ${[...hiding][0]}`;
+      progress.log(`warning: keys with a conflict were exported without their hidden values (${which}); see concord conflicts`);
+    }
     if (isUnconfirmed) progress.log(`keys may be missing: ${UNCONFIRMED} (see concord doctor)`);
     if (lost > 0) progress.log(`${lost} keys are missing: the node's disk lost them, and no peer has sent them yet (see concord status)`);
     return lost > 0 || isUnconfirmed ? EXIT.needsFix : EXIT.done;
@@ -163,6 +169,12 @@ function withoutPrefix(lines: ExportedLines, prefix: string): ExportedLines {
 
 function splitLines(bytes: Buffer): string[] {
   return bytes.toString("utf8").split("\n").slice(0, -1);
+}
+
+/** As JSON strings. */
+function keysHidingValues({ bytes }: ExportedLines): string[] {
+  if (!bytes.includes('","hidden":')) return [];
+  return splitLines(bytes).flatMap((line) => /^\{"key":("(?:[^"\\]|\\.)*"),"hidden":/.exec(line)?.[1] ?? []);
 }
 
 /** A node exports a key whose value it has lost as `{"key":…,"waiting":true}`. */

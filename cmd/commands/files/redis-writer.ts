@@ -81,7 +81,6 @@ export class RedisWriter {
     if (database !== this.#database) this.#emit(["SELECT", String((this.#database = database))]);
     const ttl = line.get("ttl");
     this.#current = { name, key: bytesOfName(name), expiresAtMs: ttl === undefined ? undefined : deadlineIn(ttl) };
-    this.#warn(OTHER_VALUES, Number(line.get("hidden") ?? 0));
   }
 
   #writeString(line: Line, json: string | undefined): void {

@@ -59,8 +59,8 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
       if (isTurnOver()) await nextTurn();
       const resolved = reader.get(key);
       if (resolved === undefined) return { errorMessage: "key not found" };
-      // A merged value has seen all of its siblings, so it is a single version.
-      const stored = resolved.rule === "latest" || resolved.rule === "siblings" ? reader.siblings(key) : [resolved];
+      // A version is a whole value, which a client may write back.
+      const stored = resolved.siblings === 1 || resolved.contested?.isPartial === true ? [resolved] : reader.siblings(key);
       const budget = new ReplyBudget();
       for (const version of stored) budget.spendOnValue(version);
       values.get(CALLER).willSend(sizeOfReply(stored.map(({ value }) => value)), "read");

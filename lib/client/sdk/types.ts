@@ -328,14 +328,18 @@ export interface Mirror<T, K extends string = string> extends ReadonlyMap<string
   close(): void;
 }
 
-/** One of several concurrent values of a key. Writes are concurrent if neither had seen the other. */
+/** One of the alternatives of a key with a conflict. It has all that could be merged, such as increments and edits of other fields. */
 export interface Sibling<T> {
   readonly value: T;
+  /** The first ten fields or members in which the siblings differ, if they have the rest in common. */
+  readonly contested?: readonly string[];
+  /** `value` holds only contested members of a large collection. A resolution leaves the others alone. */
+  readonly isPartial?: boolean;
   readonly type?: KeyType | undefined;
   readonly contentType: string;
   /** Unique ID of the write that created this value. */
   readonly dot: string;
-  /** Name of the node that accepted the write. */
+  /** Name of the node that accepted the write. Empty for a field whose writer is no longer known. */
   readonly writtenAt: string;
   /** Time of the write according to the nodes' clocks, in ISO 8601. */
   readonly time: string;
@@ -343,7 +347,7 @@ export interface Sibling<T> {
   readonly expiresInMs: number | undefined;
 }
 
-/** A key with several concurrent values. */
+/** A key whose read hides a value that someone wrote. */
 export interface Conflict<K extends string = string> {
   readonly key: K;
   readonly database?: number;
@@ -353,6 +357,8 @@ export interface Conflict<K extends string = string> {
   readonly siblings: number;
   /** The merge policy that determines what a read returns. */
   readonly rule: string;
+  /** The first ten fields or members that have several values. */
+  readonly contested?: readonly string[];
   /** Covers all the values. A write with this token replaces them. */
   readonly token: string;
 }
@@ -517,15 +523,15 @@ export interface UpdateCalls<S> {
 export interface ConflictCalls<S> {
   /** Returns the key's distinct concurrent values, starting with the one that `get` returns. Empty if there is no conflict. */
   siblings<T = Unset, const K extends Key<S> = Key<S>>(key: K, options?: CallOptions): Promise<readonly Sibling<Value<S, K, T>>[]>;
-  /** Iterates over the keys that have concurrent values. The cost depends on the number of conflicts, not on the number of keys. */
+  /** Iterates over the keys that have a conflict. Only keys with concurrent writes are examined. */
   conflicts<const P extends string, K extends KeysWith<S, P>>(options?: Prefixed<DatabasesOptions, P>): AsyncIterable<Conflict<K>>;
   /**
    * Resolves a conflict: calls `choose` with the concurrent values and replaces exactly those values with its result. Values written in the
    * meantime remain as siblings.
    *
-   * By default the result expires when the longest-lived value would have. If `choose` returns one of the values, its content type is kept.
-   * It can also return one of the siblings, which tells apart collections of two types that have the same JSON.
-   * If there is no conflict, returns undefined without calling `choose`.
+   * If `choose` returns one of the values, that keeps its bytes, its content type and its deadline. Any other result expires when the
+   * longest-lived value would have. It can also return one of the siblings, which tells apart collections of two types with the same JSON.
+   * For a large collection, `choose` gets 100 contested members at a time. If there is no conflict, returns undefined without calling it.
    */
   resolve<const K extends Key<S>>(
     key: K,

@@ -5,10 +5,11 @@
  * so that only the edited members of a collection are written, and merge with edits on other nodes.
  */
 import { areSameBytes, createCalls } from "./calls.ts";
-import { createConflictCalls, showingFirstValue } from "./conflicts.ts";
+import { bytesOf, createConflictCalls, showingFirstValue } from "./conflicts.ts";
 import { ClientError } from "./error.ts";
-import { propertiesIn, slicesOf } from "./json-text.ts";
+import { propertiesIn } from "./json-text.ts";
 import type { Nodes } from "./nodes.ts";
+import { withOriginalParts } from "./original-parts.ts";
 import { timeLeft } from "./parts.ts";
 import type { SessionMemory } from "./session.ts";
 import { pause } from "./signals.ts";
@@ -45,7 +46,8 @@ export function createUpdate(nodes: Nodes, memory?: SessionMemory): UpdateCalls<
       const condition = found === undefined ? { ifAbsent: true } : { ifMatch: found.etag, token: found.token };
       const expiry = ttlMs === undefined && { keepsTtl: found !== undefined, ttlMs: timeLeft(found?.expiresInMs, requestedMs) };
       try {
-        await store.put(key, body, { ...options, ...condition, ...expiry, contentType });
+        if (isEmptied(found, body)) await store.delete(key, { signal, copies, ifMatch: found!.etag, token: found!.token });
+        else await store.put(key, body, { ...options, ...condition, ...expiry, contentType });
         return value as never;
       } catch (error) {
         // A browser may have resent the write, whose condition then fails against its own first copy.
@@ -69,8 +71,10 @@ async function changed(codec: ValueCodec, found: Found<TextOrBytes> | undefined,
   return { value, body: wasParsed ? withOriginalParts(found.value, body) : body, contentType };
 }
 
-function bytesOf(value: TextOrBytes): Uint8Array<ArrayBuffer> {
-  return typeof value === "string" ? new TextEncoder().encode(value) : value;
+/** A collection cannot be empty, and a put would store `[]` as a string value. */
+function isEmptied(found: Found<TextOrBytes> | undefined, body: TextOrBytes): boolean {
+  const isCollection = found?.type !== undefined && found.type !== "string" && found.type !== "counter";
+  return isCollection && ["[]", "{}"].includes(new TextDecoder().decode(bytesOf(body).subarray(0, 3)));
 }
 
 /** The contested fields of a hash or a sorted set keep their hidden values unless they are written. Any other write replaces them. */
@@ -80,54 +84,4 @@ function replacesHidden(found: Found<TextOrBytes>, body: TextOrBytes, alternativ
   const [before, after] = [fieldsOf(found.value), fieldsOf(body)];
   const isWritten = (name: string): boolean => after.get(name) !== before.get(name);
   return alternatives.some(({ value }) => [...fieldsOf(value)].some(([name, text]) => text !== before.get(name) && isWritten(name)));
-}
-
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
-
-/** JavaScript holds every number of up to 15 digits. */
-const EXACT_CHARS_MAX = 15;
-
-/**
- * Undoes what parsing has done to `before`, such as turning 1.0 into 1, and rounding 2^53 + 1. Unchanged properties and elements get their
- * old text back. So does a rounded number that has moved, or whose element has changed.
- */
-function withOriginalParts(before: string, after: string): string {
-  if (reparsed(before) === before) return after;
-  const longNumbers = byReparsed(
-    before.match(STRING_OR_NUMBER)?.filter((token) => token[0] !== '"' && token.length > EXACT_CHARS_MAX) ?? [],
-  );
-  const restoreNumber = (token: string): string => {
-    const [original = token, other] = longNumbers.get(token) ?? [];
-    if (other === undefined) return original;
-    throw new ClientError(
-      "invalid",
-      `JavaScript cannot tell ${original} from ${other} in this value; connect with json: "text" to update it`,
-    );
-  };
-  const restore = (old: string | undefined, text: string): string => {
-    if (old !== undefined && reparsed(old) === text) return old;
-    if (old?.[0] === "{" && text[0] === "{") {
-      const properties = propertiesIn(old);
-      return `{${Array.from(propertiesIn(text), ([name, part]) => `${JSON.stringify(name)}:${restore(properties.get(name), part)}`).join(",")}}`;
-    }
-    if (old?.[0] !== "[" || text[0] !== "[") return text.replace(STRING_OR_NUMBER, restoreNumber);
-    const elements = byReparsed(slicesOf(old));
-    const restored = slicesOf(text).map((part) => {
-      const [equal, other] = elements.get(part) ?? [];
-      return restore(other === undefined ? equal : undefined, part);
-    });
-    return `[${restored.join(",")}]`;
-  };
-  return restore(before.trim(), after);
-}
-
-function reparsed(json: string): string {
-  return JSON.stringify(JSON.parse(json));
-}
-
-/** Groups the texts that JavaScript cannot tell apart. */
-function byReparsed(texts: readonly string[]): Map<string, Set<string>> {
-  const groups = new Map<string, Set<string>>();
-  for (const text of texts) groups.set(reparsed(text), (groups.get(reparsed(text)) ?? new Set<string>()).add(text));
-  return groups;
 }

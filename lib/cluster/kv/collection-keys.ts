@@ -6,7 +6,7 @@
  * - `withCollections` adds a row for each collection, because a collection may have no ENTRY row of its own;
  * - `withoutReserved` skips the reserved keys, among them the members of collections and the keys of other databases.
  */
-import { LISTED, MIXED } from "../../core/collections/rows.ts";
+import { CONTESTED, LISTED, MIXED } from "../../core/collections/rows.ts";
 import { BINARY_KEY_BYTES } from "../../core/data/binary-keys.ts";
 import { ENTRY, keyToBytes, prefixEnd, SEVERAL } from "../../core/data/layout.ts";
 import { AFTER_BINARY_KEYS, OTHER_DATABASES, RESERVED } from "../../core/data/reserved-keys.ts";
@@ -52,9 +52,9 @@ export function clientKeysInParts(storage: RangeReader, prefix: string | undefin
   return partitions.flatMap((rows) => [rows, renamed(rows, LISTED, ENTRY)]).map((rows) => clientKeys(rows, prefix, false));
 }
 
-/** A key with several types also appears among the keys with several values, where it may then occur twice. */
+/** A key with several types or contested members also appears among the keys with several values, where it may then be repeated. */
 function withCollections(storage: RangeReader): RangeReader {
-  return new MergedReader([storage, renamed(storage, LISTED, ENTRY), renamed(storage, MIXED, SEVERAL)]);
+  return new MergedReader([storage, renamed(storage, LISTED, ENTRY), ...[MIXED, CONTESTED].map((kind) => renamed(storage, kind, SEVERAL))]);
 }
 
 /** Shows the rows that start with `storedAs` as rows without values that start with `shownAs`. Under other row letters it is empty. */

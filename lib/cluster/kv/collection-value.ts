@@ -1,15 +1,18 @@
 /** A collection as the value of its key. Nothing but the key's summary is read until a caller asks for members or for the JSON. */
+import { alternativesIn, contestsIn, type Contests } from "../../core/collections/contests.ts";
 import { memberKey } from "../../core/collections/entries.ts";
 import { collectionJson, textOfBytes } from "../../core/collections/member-json.ts";
 import { seenDots } from "../../core/collections/seen.ts";
-import type { Held } from "../../core/collections/source.ts";
+import type { Held, Written } from "../../core/collections/source.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import { CollectionView } from "../../core/collections/view.ts";
 import { collectionToken } from "../../core/collections/version-token.ts";
 import { formatDot } from "../../core/data/dot.ts";
-import { latestOf, type Sibling } from "../../core/data/entry.ts";
-import type { KvValue } from "../../core/interface/kv.ts";
+import { latestOf } from "../../core/data/entry.ts";
+import { LARGE_COLLECTION_BYTES } from "../../core/interface/collections.ts";
+import { CONTESTED_NAMES_MAX, type Contested, type KvValue } from "../../core/interface/kv.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
+import { alternativesOf } from "../../core/policy/policy.ts";
 import type { Store } from "../../core/store/store.ts";
 
 const RULES = { hash: "fields", set: "union", zset: "latest", list: "latest", stream: "latest" } as const;
@@ -19,13 +22,12 @@ const EXAMINED_MAX = 128;
 
 /** A string value that hides collections. They count as its siblings, and its token covers them. */
 export function besideCollections(value: KvValue, state: KeyState, store: Store): KvValue {
-  const { contentType, tag, dot, rule, expiresAtMs, expiresInMs, writer, writtenMs, writtenTick = 0 } = value;
-  return {
-    ...{ contentType, tag, dot, rule, expiresAtMs, expiresInMs, writer, writtenMs, writtenTick },
-    value: value.value,
-    siblings: value.siblings + state.hidden.length,
-    token: tokenOfState(state, store),
-  };
+  return overriding(value, { siblings: value.siblings + state.hidden.length, token: tokenOfState(state, store) });
+}
+
+/** Changes the value itself, because a copy would have to compute all its lazy properties. */
+export function overriding(value: KvValue, properties: Partial<KvValue>): KvValue {
+  return Object.defineProperties(value, Object.getOwnPropertyDescriptors(properties));
 }
 
 function tokenOfState(state: KeyState, store: Store): string {
@@ -34,7 +36,6 @@ function tokenOfState(state: KeyState, store: Store): string {
 
 export class CollectionValue implements KvValue {
   readonly contentType = "";
-  readonly siblings: number;
   readonly rule: PolicyName;
   readonly collection: CollectionView;
   readonly approximateBytes: number;
@@ -44,12 +45,12 @@ export class CollectionValue implements KvValue {
   readonly #store: Store;
   readonly #nowMs: number;
   #json: Buffer | undefined;
-  #latest: Sibling | undefined;
+  #latest: Written | undefined;
+  #contests: Contests | undefined;
 
-  /** The state must have a summary. `source`: the visible collection, or a hidden one. */
+  /** The state must have a summary. `source`: the visible collection, or another alternative. */
   constructor(state: KeyState, store: Store, nowMs: number, source = state.source!) {
     this.collection = new CollectionView(source);
-    this.siblings = 1 + state.hidden.length;
     this.rule = RULES[this.collection.type];
     this.approximateBytes = state.own.reduce((sum, { value }) => sum + value.length, state.summary!.bytes + 6 * this.collection.count);
     this.expiresAtMs = state.ttl.expiresAtMs;
@@ -61,6 +62,36 @@ export class CollectionValue implements KvValue {
 
   get value(): Uint8Array {
     return (this.#json ??= Buffer.from(collectionJson(this.collection.type, this.collection.members()), "utf8"));
+  }
+
+  get siblings(): number {
+    const { besideBase, hidden, key } = this.#state;
+    const others = besideBase.length === 0 ? [] : alternativesOf(this.#store.policies.of(key), besideBase, this.#nowMs);
+    return Math.max(1, this.#found.longest.length) + others.length + hidden.length;
+  }
+
+  get contested(): Contested | undefined {
+    const { first, hasMore } = this.#found;
+    if (first.length === 0) return undefined;
+    // Only its place tells a list's element from the others.
+    if (this.collection.type === "list") return { names: [], isPartial: false };
+    const names = first.slice(0, CONTESTED_NAMES_MAX).map(([shown]) => textOfBytes(shown!.name));
+    return { names, isPartial: hasMore || this.approximateBytes >= LARGE_COLLECTION_BYTES };
+  }
+
+  /** This collection, once for each value of its contested members. */
+  get alternatives(): KvValue[] {
+    const { contested } = this;
+    if (contested === undefined) return [this];
+    return alternativesIn(this.collection.source, this.#found, contested.isPartial).map(({ source, write }) => {
+      const value = new CollectionValue(this.#state, this.#store, this.#nowMs, source);
+      value.#latest = write;
+      return contested.isPartial ? overriding(value, { approximateBytes: value.value.length }) : value;
+    });
+  }
+
+  get #found(): Contests {
+    return (this.#contests ??= contestsIn(this.collection.source));
   }
 
   get token(): string {
@@ -99,7 +130,7 @@ export class CollectionValue implements KvValue {
     return this.#latestWrite?.stamp.tick ?? 0;
   }
 
-  get #latestWrite(): Sibling | undefined {
+  get #latestWrite(): Written | undefined {
     if (this.#latest !== undefined) return this.#latest;
     const { key, base } = this.#state;
     const own = base?.type === this.collection.type ? this.#state.own : [];

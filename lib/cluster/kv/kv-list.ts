@@ -196,8 +196,8 @@ function read(storage: RangeReader, { from, to }: KeyRange, limit: number, { rev
 }
 
 /**
- * Lists the keys that hold concurrent values or several types. The store keeps an index row for each, so other keys are not scanned. A key is omitted if its
- * values are equal, or if only one of them has not expired.
+ * Lists the keys that have a conflict. The store keeps an index row for each key that may have one, so other keys are not scanned. Those
+ * whose values merge or are equal are examined and omitted, so a page can be short or empty.
  */
 export function listConflicts(
   storage: RangeReader,

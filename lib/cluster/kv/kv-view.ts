@@ -10,13 +10,12 @@ import type { Store } from "../../core/store/store.ts";
 import { dotsShown, tagOf } from "../../core/data/condition.ts";
 import type { DigestKey } from "../../core/data/digest.ts";
 import { formatDot, type Dot } from "../../core/data/dot.ts";
-import { byTime, isExpired, latestOf, type Sibling, type Siblings } from "../../core/data/entry.ts";
-import type { KvValue, KvReceipt } from "../../core/interface/kv.ts";
+import { isExpired, type Sibling, type Siblings } from "../../core/data/entry.ts";
+import { CONTESTED_NAMES_MAX, type Contested, type KvValue, type KvReceipt } from "../../core/interface/kv.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
-import { show as shownBy, type Shown } from "../../core/policy/policy.ts";
-import { withUnitedHyperLogLogs } from "../../core/policy/hyperloglog.ts";
+import { alternativesOf, show as shownBy, type Shown } from "../../core/policy/policy.ts";
 import type { Policies, PolicyName } from "../../core/policy/names.ts";
-import { dotsSeenIn, expiriesIn } from "../../core/policy/stored.ts";
+import { dotsSeenIn, expiriesIn, mayConflict } from "../../core/policy/stored.ts";
 import { encodeToken, asRepeatable, heldDots } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { WriteResult } from "../../core/interface/output.ts";
@@ -42,26 +41,10 @@ export function show(options: ShowOptions, key: EntryKey, siblings: Siblings): K
   return options.withMembers === undefined ? view : options.withMembers(key, siblings, view);
 }
 
-/** Each sibling as a separate value, latest first. Equal values appear once. */
-export function showEach(options: ShowOptions, key: EntryKey, siblings: Siblings): KvView[] {
-  const policy = options.policies.of(key);
-  return distinct(siblings, options.nowMs).map((sibling) => {
-    const shown = shownBy(policy, [sibling], options.nowMs)!;
-    return new KvView(options, key, siblings, shown);
-  });
-}
-
-/** The unexpired siblings, latest first, without duplicates. HyperLogLogs appear as their union. */
-function distinct(held: Siblings, nowMs: number): Sibling[] {
-  const siblings = withUnitedHyperLogLogs(held.filter((sibling) => !isExpired(sibling, nowMs)));
-  const byDigest = new Map<string, Sibling>();
-  for (const sibling of siblings) {
-    const other = byDigest.get(sibling.digest);
-    if (other === undefined || byTime(sibling, other) > 0) byDigest.set(sibling.digest, sibling);
-  }
-  const latest = latestOf(siblings, nowMs);
-  const others = [...byDigest.values()].filter((sibling) => sibling !== latest);
-  return latest === undefined ? [] : [latest, ...others];
+/** What the key's own values show, and then each value that this hides. */
+export function showAlternatives(options: ShowOptions, key: EntryKey, siblings: Siblings): KvView[] {
+  const alternatives = alternativesOf(options.policies.of(key), siblings, options.nowMs);
+  return alternatives.map((shown) => new KvView(options, key, siblings, shown, alternatives));
 }
 
 /** The token for a client that has read these siblings. */
@@ -72,7 +55,6 @@ export function tokenOf(digestKey: DigestKey, key: EntryKey, siblings: Siblings)
 export class KvView implements KvValue {
   readonly contentType: string;
   readonly value: Uint8Array;
-  readonly siblings: number;
   readonly rule: PolicyName;
   readonly expiresAtMs: number;
   readonly expiresInMs: number | undefined;
@@ -82,11 +64,13 @@ export class KvView implements KvValue {
   readonly #key: EntryKey;
   readonly #held: Siblings;
   readonly #latest: Sibling;
+  readonly #shown: Shown;
+  #alternatives: readonly Shown[] | undefined;
 
-  constructor(options: ShowOptions, key: EntryKey, held: Siblings, { contentType, value, rule, latest }: Shown) {
+  constructor(options: ShowOptions, key: EntryKey, held: Siblings, shown: Shown, alternatives?: readonly Shown[]) {
+    const { contentType, value, rule, latest } = shown;
     this.contentType = contentType;
     this.value = value;
-    this.siblings = held.length === 1 ? 1 : distinct(held, options.nowMs).length;
     this.rule = rule;
     this.expiresAtMs = latest.expiresAtMs;
     this.expiresInMs = latest.expiresAtMs === 0 ? undefined : Math.max(0, latest.expiresAtMs - options.nowMs);
@@ -96,6 +80,22 @@ export class KvView implements KvValue {
     this.#key = key;
     this.#held = held;
     this.#latest = latest;
+    this.#shown = shown;
+    this.#alternatives = alternatives;
+  }
+
+  get siblings(): number {
+    return mayConflict(this.#held) ? this.#all.length : 1;
+  }
+
+  get contested(): Contested | undefined {
+    const names = this.siblings > 1 ? this.#all.find(({ contested }) => contested !== undefined)?.contested : undefined;
+    return names && { names: names.slice(0, CONTESTED_NAMES_MAX).map((name) => JSON.parse(name) as string), isPartial: false };
+  }
+
+  get #all(): readonly Shown[] {
+    const { policies, nowMs } = this.#options;
+    return (this.#alternatives ??= alternativesOf(policies.of(this.#key), this.#held, nowMs, this.#shown));
   }
 
   get token(): string {

@@ -110,7 +110,7 @@ function memberWrites({ showing, key, store }: WhyAbout, collection: Collection,
     const held = store.read(memberKey(key, type, id));
     for (const latest of additionsIn(held)) {
       const value = Buffer.from(valueJson(type, memberIn(type, id, [latest], 0)!));
-      const view = new KvView(showing, key, [latest], { contentType: "", value, rule: "latest", latest });
+      const view = new KvView(showing, key, [latest], { contentType: "", value, rule: "latest", latest, merged: [latest] });
       writes.push({
         member,
         value: view,
@@ -178,9 +178,10 @@ function becauseOf(shown: KvValue | undefined, siblings: Siblings, nowMs: number
     const size = type === "stream" ? new Stream(shown.collection).length : count;
     return `a ${TYPE_NAMES[type]} of ${size}: each member is a write of its own, and stays until a write that has seen it removes it`;
   }
-  const isMerged = shown.rule === "fields" || shown.rule === "union" || shown.rule === "counter";
-  if (isMerged || shown.siblings > 1) return EXPLANATIONS[shown.rule];
   const live = siblings.filter((sibling) => !isExpired(sibling, nowMs));
+  const isMerged = shown.rule === "fields" || shown.rule === "union" || shown.rule === "counter";
+  const isExtreme = (shown.rule === "max" || shown.rule === "min") && live.some(({ digest }) => digest !== live[0]!.digest);
+  if (isMerged || isExtreme || shown.siblings > 1) return EXPLANATIONS[shown.rule];
   if (concurrentHyperLogLogs(live).length > 0) return `${live.length} writes hold HyperLogLogs, which are shown as their union`;
   return live.length === 1 ? "it is the only value that the key holds" : `${live.length} writes hold equal values, which count as one`;
 }

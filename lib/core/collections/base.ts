@@ -2,17 +2,30 @@
  * A whole value (whole.ts) as the base of a collection, joined with the member entries that were written since.
  *
  * The value is never converted. That would give its members new dots, and so undo a concurrent deletion. An entry takes the place of the
- * base's member of that name, unless a node has written that member into the whole value later.
+ * base's member of that name, unless a node has written that member into the whole value later. A mark beside the entry tells which values
+ * of the base its writer had seen: any other is a conflict, and survives a removal.
  */
 import { formatDot } from "../data/dot.ts";
-import { isExpired, type Siblings } from "../data/entry.ts";
+import { isExpired, type Sibling, type Siblings } from "../data/entry.ts";
 import { compareStamps } from "../data/time.ts";
 import type { CollectionType } from "../interface/collections.ts";
+import { writerOf } from "../policy/policy.ts";
 import { expiredDotsIn, partsShown } from "../policy/stored.ts";
 import type { Steps } from "../steps.ts";
+import { distinctValues, isRemovalMark, marks } from "./entries.ts";
 import { NO_ENDS } from "./ids.ts";
 import { memberOfJson } from "./member-json.ts";
-import { ALL_BY_NAME, joinCandidates, mergeWalks, sourceOf, type Candidates, type Held, type MemberSource, type Span } from "./source.ts";
+import {
+  ALL_BY_NAME,
+  joinCandidates,
+  mergeWalks,
+  sourceOf,
+  type Candidates,
+  type Contest,
+  type Held,
+  type MemberSource,
+  type Span,
+} from "./source.ts";
 import type { StoredMembers } from "./stored-members.ts";
 import type { WholeType } from "./whole.ts";
 
@@ -34,23 +47,40 @@ class Recent<T> {
   }
 }
 
-const bases = new Recent<MemberSource>(16);
+export interface Base extends MemberSource {
+  /** The member's visible value, and then those that it hides. */
+  valuesOf(id: string): Contest;
+  contests(): Iterable<Contest>;
+}
+
+const bases = new Recent<Base>(16);
 const counts = new Recent<number>(256);
+const contestedIds = new Recent<readonly string[]>(256);
 
 /** The members of a key's own values. */
-export function baseOf(type: WholeType, own: Siblings, nowMs: number): MemberSource {
+export function baseOf(type: WholeType, own: Siblings, nowMs: number): Base {
   const live = own.filter((sibling) => !isExpired(sibling, nowMs));
   const version = [type, expiredDotsIn(live, nowMs).length, ...live.map(({ dot, digest }) => formatDot(dot) + digest)].join();
-  return bases.get(version, () =>
-    sourceOf(
-      type,
-      partsShown(type === "hash" ? "fields" : "union", live, nowMs).map(({ name, value, dot, stamp, expiresAtMs = 0 }, position) => ({
+  return bases.get(version, () => {
+    const members = partsShown(type === "hash" ? "fields" : "union", live, nowMs).map((parts, position) =>
+      parts.map(({ name, value, dot, stamp, expiresAtMs = 0 }) => ({
         ...memberOfJson(type, name, value),
         expiresAtMs,
         origin: { dots: [dot], stamp, position },
+        write: { dot, stamp, writer: writerOf(dot, live) },
       })),
-    ),
-  );
+    );
+    const contests = new Map(members.filter((values) => values.length > 1).map((values) => [values[0]!.id, values]));
+    const source = sourceOf(
+      type,
+      members.map((values) => values[0]!),
+    );
+    const valuesOf = (id: string): Contest => {
+      const only = source.get(id);
+      return contests.get(id) ?? (only === undefined ? [] : [only]);
+    };
+    return Object.assign(source, { valuesOf, contests: () => contests.values() });
+  });
 }
 
 /** Counting a joined collection takes a pass over the smaller side. A writer knows the new count, and saves the next write that pass. */
@@ -61,13 +91,16 @@ export function rememberCount(tag: string, count: number): void {
 export class JoinedSource implements MemberSource {
   readonly type: CollectionType;
   readonly ends = NO_ENDS;
-  readonly #base: MemberSource;
+  readonly #base: Base;
   readonly #stored: StoredMembers;
   readonly #tag: () => string;
+  readonly #wasCreated: () => boolean;
   /** Counted once: a later count could include later writes, and would be cached under the old tag. */
   #count: number | undefined;
 
-  constructor(base: MemberSource, stored: StoredMembers, tag: () => string) {
+  /** `wasCreated`: whether a node has begun the collection without any base. */
+  constructor(base: Base, stored: StoredMembers, tag: () => string, wasCreated: () => boolean) {
+    this.#wasCreated = wasCreated;
     this.type = base.type;
     this.#base = base;
     this.#stored = stored;
@@ -77,20 +110,44 @@ export class JoinedSource implements MemberSource {
   get count(): number {
     return (this.#count ??= counts.get(this.#tag(), () => {
       let count = this.#base.count + this.#stored.count;
-      const entries = this.#stored.count < this.#base.count ? this.#stored.entries() : this.#entriesOfBase();
-      for (const [id, siblings] of entries) {
-        const old = this.#base.get(id);
+      for (const [id, siblings] of this.#entriesOfSmallerSide()) {
+        if (this.#base.get(id) === undefined) continue;
         // Of a member on both sides, one side's does not count.
-        if (old !== undefined && (this.#isReplaced(old, siblings) || this.#stored.memberOf(id, siblings) !== undefined)) count--;
+        if (this.#leftOfBase(id, siblings) === undefined || this.#stored.memberOf(id, siblings) !== undefined) count--;
       }
       return count;
     }));
   }
 
   get(id: string): Held | undefined {
-    const old = this.#base.get(id);
     const siblings = this.#stored.siblingsOf(id);
-    return old === undefined || this.#isReplaced(old, siblings) ? this.#stored.memberOf(id, siblings) : old;
+    return this.#leftOfBase(id, siblings) ?? this.#stored.memberOf(id, siblings);
+  }
+
+  *contests(): Iterable<Contest> {
+    if (this.type !== "hash") return;
+    const ofBase = contestedIds.get(this.#tag(), () => {
+      const ids = [...this.#entriesOfSmallerSide()].flatMap(([id, siblings]) => (siblings.length > 0 && this.#base.get(id) ? id : []));
+      const candidates = new Set([...ids, ...Array.from(this.#base.contests(), ([shown]) => shown!.id)]);
+      return [...candidates].filter((id) => this.#valuesOf(id).length > 1).sort();
+    });
+    for (const id of ofBase) {
+      const values = this.#valuesOf(id);
+      // A hidden value may have expired since.
+      if (values.length > 1) yield values;
+    }
+    for (const values of this.#stored.contests()) if (this.#base.get(values[0]!.id) === undefined) yield values;
+  }
+
+  /** Of a member of the base. Without a mark, only a writer that began the collection anew is known not to have seen the base. */
+  #valuesOf(id: string): Contest {
+    const siblings = this.#stored.siblingsOf(id);
+    const added = this.#stored.valuesOf(id, siblings);
+    const found = siblings.filter(isRemovalMark);
+    const overwriting = found.length > 0 || this.#wasCreated() ? found : siblings;
+    const unseen = this.#base.valuesOf(id).filter((old) => !this.#isReplaced(old, overwriting));
+    if (this.#leftOfBase(id, siblings) !== undefined) return distinctValues(this.type, [...unseen, ...added]);
+    return added.length === 0 ? [] : distinctValues(this.type, [...added, ...unseen]);
   }
 
   walk(span: Span): Iterable<Held> {
@@ -118,11 +175,18 @@ export class JoinedSource implements MemberSource {
     for (const member of this.#stored.walk(span)) if (this.#base.get(member.id) === undefined) yield member;
   }
 
-  *#entriesOfBase(): Iterable<readonly [string, Siblings]> {
-    for (const { id } of this.#base.walk(ALL_BY_NAME)) yield [id, this.#stored.siblingsOf(id)];
+  *#entriesOfSmallerSide(): Iterable<readonly [string, Siblings]> {
+    if (this.#stored.count < this.#base.count) yield* this.#stored.entries();
+    else for (const { id } of this.#base.walk(ALL_BY_NAME)) yield [id, this.#stored.siblingsOf(id)];
+  }
+
+  #leftOfBase(id: string, siblings: Siblings): Held | undefined {
+    return this.#base.valuesOf(id).find((old) => !this.#isReplaced(old, siblings));
   }
 
   #isReplaced(old: Held, siblings: Siblings): boolean {
-    return this.#stored.unexpired(siblings).some(({ stamp }) => compareStamps(stamp, old.origin!.stamp) >= 0);
+    const replaces = (sibling: Sibling): boolean =>
+      compareStamps(sibling.stamp, old.origin!.stamp) >= 0 && (!isRemovalMark(sibling) || marks(sibling, old));
+    return this.#stored.unexpired(siblings).some(replaces);
   }
 }

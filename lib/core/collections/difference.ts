@@ -1,8 +1,8 @@
 /** Turns a whole JSON value that a client writes into the changes that make a collection equal to it. */
 import { ConcordError } from "../errors.ts";
-import type { CollectionType, MemberChange } from "../interface/collections.ts";
+import type { MemberChange } from "../interface/collections.ts";
 import type { Expiries } from "../policy/policy.ts";
-import { canonicalPart } from "../json/json-parts.ts";
+import { canonicalPart, isSentBack } from "../json/json-parts.ts";
 import { isGroupMember } from "./groups/members.ts";
 import { idsBetween } from "./ids.ts";
 import { textOfBytes, valueJson } from "./member-json.ts";
@@ -14,6 +14,8 @@ export interface Wanted {
   readonly members: readonly Held[];
   /** Undefined if the client has seen all members. */
   readonly since: SinceRead | undefined;
+  /** The value holds only some members, and removes none. */
+  readonly isPartial?: boolean;
   /** The positions of the members to write, if the client has named them. */
   readonly changed?: readonly number[] | undefined;
   /** Expiry times by field name; 0 means never. These fields are written even if their value is unchanged. */
@@ -27,7 +29,7 @@ export interface Wanted {
 export function differenceTo(current: MemberSource, wanted: Wanted, nowMs: number): MemberChange[] {
   const members = new Map(wanted.members.map((member) => [member.id, member]));
   const changes: MemberChange[] = [];
-  for (const old of current.walk(ALL_BY_NAME))
+  for (const old of wanted.isPartial === true ? [] : current.walk(ALL_BY_NAME))
     if (!members.has(old.id) && wasSeen(old, wanted.since)) changes.push({ kind: "remove", name: old.name });
   const written = wanted.changed?.flatMap((at) => wanted.members[at] ?? []) ?? changedAmong([...members.values()], current, wanted);
   for (const { name, value, score, json } of written) {
@@ -61,14 +63,10 @@ function changedAmong(members: readonly Held[], current: MemberSource, { since, 
   return members.filter((member) => {
     if (isOvertaken(member)) return false;
     const old = asRead(member);
-    return old === undefined || !isSame(type, old, member) || expiries?.has(textOfBytes(member.name)) === true;
+    return (
+      old === undefined || !isSentBack(valueJson(type, member), valueJson(type, old)) || expiries?.has(textOfBytes(member.name)) === true
+    );
   });
-}
-
-function isSame(type: CollectionType, a: Held, b: Held): boolean {
-  const first = valueJson(type, a);
-  const second = valueJson(type, b);
-  return first === second || canonicalPart(first) === canonicalPart(second);
 }
 
 /** JSON has no suffixes. So each wanted record of a stream takes the name of one with its id that the client has read: an equal one, if any. */

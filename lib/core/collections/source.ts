@@ -4,6 +4,7 @@
  */
 import { firstAtOrAfter } from "../data/bytes.ts";
 import type { Dot } from "../data/dot.ts";
+import type { Sibling } from "../data/entry.ts";
 import { GROUP_MARK } from "../data/reserved-keys.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
@@ -15,9 +16,16 @@ export interface Held extends CollectionMember {
   readonly id: string;
   /** The writes that added the member, the time of the latest, and its place in a whole value. Unknown for members that are not stored here. */
   readonly origin?: { readonly dots: readonly Dot[]; readonly stamp: Stamp; readonly position?: number } | undefined;
+  /** Only in a `Contest` and a base: the write that has set this value. */
+  readonly write?: Written;
   /** One of a field's concurrent values has a TTL, so the field may change without a write. */
   readonly mayChange?: boolean;
 }
+
+export type Written = Pick<Sibling, "dot" | "stamp" | "writer">;
+
+/** The different concurrent values of one member, the visible one first. */
+export type Contest = readonly Held[];
 
 export type Order = "name" | "score";
 
@@ -75,6 +83,8 @@ export interface MemberSource {
   candidates(): Steps<Candidates>;
   /** Only for a stream: a count of members of its consumer groups (groups/members.ts), without a walk. */
   tally?(name: string): number;
+  /** The members that have several values. */
+  contests?(): Iterable<Contest>;
   /** For a source whose members do not all have an `origin`. */
   inWrittenOrder?(): Held[];
 }

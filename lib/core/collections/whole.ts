@@ -51,6 +51,12 @@ export function wholeTypeOf(
   return decided === "union" && value[0] === OPEN_ARRAY ? "set" : undefined;
 }
 
+/** The policy that can merge this JSON object or array by its parts. */
+export function policyOfShape({ contentType, value }: Stored): PartsPolicy | undefined {
+  if (contentType !== "") return undefined;
+  return value[0] === OPEN_OBJECT ? "fields" : value[0] === OPEN_ARRAY ? "union" : undefined;
+}
+
 const parseWhole = cachedParser((value): MemberSource => {
   const type = value[0] === OPEN_OBJECT ? "hash" : "set";
   return sourceOf(type, membersInJson(type, textOf({ value })) ?? []);

@@ -36,7 +36,7 @@ export function encodeToken(digestKey: DigestKey, key: EntryKey, dots: readonly 
 
 /** Throws `invalid` unless a node of this cluster issued the token for this key. */
 export function decodeToken(digestKey: DigestKey, key: EntryKey, token: string): Dot[] {
-  const bytes = Buffer.from(token, "base64url");
+  const bytes = Buffer.from(plainToken(token), "base64url");
   const count = (bytes.length - SEAL_BYTES) / DOT_BYTES;
   const hasValidLength = Number.isInteger(count) && count >= 0 && count <= TOKEN_DOTS_MAX;
   if (hasValidLength) bytes.copy(scratch, 1, 0, count * DOT_BYTES);
@@ -47,6 +47,31 @@ export function decodeToken(digestKey: DigestKey, key: EntryKey, token: string):
   const reader = new ByteReader(bytes.subarray(0, count * DOT_BYTES));
   while (reader.left > 0) dots.push(readDot(reader));
   return dots;
+}
+
+/**
+ * A client that saves a record sends its contested fields back unchanged, and has not decided on them. So the token of a client that has
+ * read all alternatives has a suffix, and its write counts as a choice for each of those fields. `some`: the alternatives held only
+ * contested members, and so does the write.
+ */
+export type Resolves = "all" | "some";
+
+export function resolvingToken({
+  token,
+  contested,
+}: {
+  readonly token: string;
+  readonly contested?: { readonly isPartial: boolean } | undefined;
+}): string {
+  return contested === undefined ? token : `${plainToken(token)}.${contested.isPartial ? "some" : "all"}`;
+}
+
+export function resolvesOf(token: string): Resolves | undefined {
+  return token.endsWith(".all") ? "all" : token.endsWith(".some") ? "some" : undefined;
+}
+
+function plainToken(token: string): string {
+  return resolvesOf(token) === undefined ? token : token.slice(0, token.lastIndexOf("."));
 }
 
 export function tooManyWriters(): ConcordError {

@@ -3,6 +3,7 @@
  * merge policies use this, because parsing and printing would alter numbers: 1.0 becomes 1, and 2^53 + 1 is rounded.
  */
 import { assert } from "../errors.ts";
+import { compareNumbers } from "../policy/decimal.ts";
 import { canonicalJson, validateJson } from "./json.ts";
 
 const quote = 0x22;
@@ -19,6 +20,25 @@ export interface Property {
 export function canonicalPart(json: string): string {
   const checked = /\s/.test(json) ? validateJson(json) : undefined;
   return canonicalJson(checked?.ok === true ? checked.text : json);
+}
+
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+/** The canonical text, with each number as JavaScript prints it, unless that would round it. */
+export function comparablePart(json: string): string {
+  const canonical = canonicalPart(json);
+  if (!/\d[.eE]/.test(canonical)) return canonical;
+  return canonical.replace(STRING_OR_NUMBER, (token) => {
+    const number = Number(token);
+    return Number.isFinite(number) && compareNumbers(String(number), token) === 0 ? String(number) : token;
+  });
+}
+
+/** Whether a client has sent a part back as it read it. Parsing turns `100.0` into `100`, so that is no change, while the reverse is one. */
+export function isSentBack(written: string, read: string): boolean {
+  if (written === read) return true;
+  const canonical = canonicalPart(written);
+  return canonical === canonicalPart(read) || canonical === comparablePart(read);
 }
 
 /** Undefined if the text is not an array. */

@@ -43,7 +43,10 @@ export interface Counter {
   /** The sum of the shares. */
   readonly counted: Decimal;
   readonly base: Base | undefined;
-  /** The plain numbers that counting started from, by dot. Older versions recognise a starting number by this name, and count it once. */
+  /**
+   * The writes that have set the number: each plain number that counting started from, by dot, and each writer's last setting of the
+   * counter, whose sum is the `order` of its base. They show which bases were replaced knowingly, and add nothing to the total.
+   */
   readonly origins: Shares;
 }
 
@@ -107,21 +110,45 @@ export function addToCounter(counter: Counter, dot: Dot, by: Decimal): Counter {
   return { ...counter, shares: withShare(shares, share), counted: addDecimals(counted, by) };
 }
 
+export function setCounter(counter: Counter, dot: Dot, stamp: Stamp, value: Decimal): Counter {
+  const base = baseAfter(counter, stamp, value);
+  const origin = shareOf(`${formatIncarnation(dot.incarnation)}:${SHARE_NAMES_FROM - 1}`, dot.counter, { units: base.order, places: 0 });
+  return { ...counter, base, origins: withShare(counter.origins, origin) };
+}
+
 /** The new base outranks the one that it replaces, whatever the clocks say. */
-export function setCounter(counter: Counter, stamp: Stamp, value: Decimal): Counter {
+function baseAfter(counter: Counter, stamp: Stamp, value: Decimal): Base {
   const { order = 0n, generation = 0 } = counter.base ?? {};
-  const stamped = BigInt(stamp.ms) * 0x10000n + BigInt(stamp.tick);
-  const base = {
+  const stamped = orderOf(stamp);
+  return {
     offset: subtract(value, counter.counted),
     order: stamped > order ? stamped : order + 1n,
     generation: Math.min(Math.max(generation + 1, Math.floor(stamp.ms / 1000)), GENERATION_MAX),
   };
-  return { ...counter, base };
+}
+
+function orderOf({ ms, tick }: Stamp): bigint {
+  return BigInt(ms) * 0x10000n + BigInt(tick);
+}
+
+/**
+ * Whether the number that this counter was set to competes with those of its siblings. It does if the sibling's own write has set it, which
+ * `stamp` tells, or if it has lost to writers that had not seen it.
+ */
+export function isCompeting({ base, origins }: Counter, stamp: Stamp | undefined, all: readonly Counter[]): boolean {
+  if (base === undefined) return false;
+  if (stamp !== undefined && orderOf(stamp) === base.order) return true;
+  const higher = all.filter((other) => other.base !== undefined && compareBases(other.base, base) > 0);
+  if (higher.length === 0) return false;
+  const origin = origins.find(({ sum }) => sum.units === base.order) ?? origins.find(({ sum }) => subtract(sum, base.offset).units === 0n);
+  if (origin === undefined) return false;
+  const isAtOrAfter = ({ name, counter }: Share): boolean => name.startsWith(origin.name.slice(0, 16)) && counter >= origin.counter;
+  return !higher.some((other) => other.origins.some(isAtOrAfter));
 }
 
 /** A plain number is a counter that was set before any increment. */
 export function counterFrom(dot: Dot, stamp: Stamp, value: Decimal): Counter {
-  return setCounter({ ...EMPTY_COUNTER, origins: [shareOf(formatDot(dot), dot.counter, value)] }, stamp, value);
+  return { ...EMPTY_COUNTER, origins: [shareOf(formatDot(dot), dot.counter, value)], base: baseAfter(EMPTY_COUNTER, stamp, value) };
 }
 
 /** The latest write of each writer that the counter includes, as formatted dots. */

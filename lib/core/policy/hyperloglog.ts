@@ -6,7 +6,7 @@
  *   dense    six bits for each register, the low bits first
  *   sparse   runs of registers: 00nnnnnn and 01nnnnnn nnnnnnnn are n + 1 zeros, 1vvvvvnn is n + 1 times the value v + 1
  */
-import { latestOf, type Sibling, type Siblings } from "../data/entry.ts";
+import type { Sibling, Siblings } from "../data/entry.ts";
 
 export const INDEX_BITS = 14;
 export const REGISTERS = 2 ** INDEX_BITS;
@@ -124,13 +124,10 @@ export function concurrentHyperLogLogs(live: Siblings): Siblings {
   return found.length < 2 ? [] : found;
 }
 
-/** Replaces the HyperLogLogs among unexpired siblings with the latest of them, which gets their union as its value. */
-export function withUnitedHyperLogLogs(live: Siblings): Siblings {
-  const found = concurrentHyperLogLogs(live);
-  // Copies of one value keep its exact bytes.
-  if (found.every(({ digest }) => digest === found[0]!.digest)) return live;
+/** Copies of one value keep its exact bytes, whatever it is. */
+export function unionOf(logs: Siblings): Pick<Sibling, "contentType" | "value"> {
+  if (logs.every(({ digest }) => digest === logs[0]!.digest)) return logs[0]!;
   const union = new HyperLogLog();
-  for (const { value } of found) union.include(value);
-  const united = { ...latestOf(found, 0)!, contentType: "application/octet-stream", value: union.encode() };
-  return [...live.filter((sibling) => !found.includes(sibling)), united];
+  for (const { value } of logs) union.include(value);
+  return { contentType: "application/octet-stream", value: union.encode() };
 }

@@ -17,7 +17,7 @@ import { compareDots, formatIncarnation, incarnationIn, sameDot, type Dot, type 
 import { validateJson } from "../json/json.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
-import { canonicalPart, elementsOf, propertiesOf, type Property } from "../json/json-parts.ts";
+import { comparablePart, elementsOf, isSentBack, propertiesOf, type Property } from "../json/json-parts.ts";
 
 /** A part's name and its JSON text. For an element of a set, both are the element. */
 export type Named = Property;
@@ -116,6 +116,24 @@ export function latestParts(parts: readonly Part[]): Map<string, Part> {
   return latest;
 }
 
+/** For each name with different concurrent values: those values, the latest first, each with all shares added. */
+export function contestedParts(parts: readonly Part[], nowMs: number): Map<string, Part[]> {
+  const contested = new Map<string, Part[]>();
+  const latest = latestValues(parts);
+  const counted = countedIn(parts);
+  const withShares = (part: Part): Part => {
+    const shares = counted.get(part.name);
+    const number = shares && numberIn(part);
+    return number === undefined ? part : { ...part, value: textOfDecimal(addDecimals(number, shares!.sum)) };
+  };
+  const hidden = parts.filter((part) => part.isShare !== true && part !== latest.get(part.name) && (part.expiresAtMs ?? Infinity) > nowMs);
+  for (const part of hidden.sort((a, b) => comparePlaced(b, a)).map(withShares)) {
+    const values = contested.get(part.name) ?? [withShares(latest.get(part.name)!)];
+    if (!values.some(({ value }) => comparablePart(value) === comparablePart(part.value))) contested.set(part.name, [...values, part]);
+  }
+  return contested;
+}
+
 interface Counted {
   readonly sum: Decimal;
   readonly last: Part;
@@ -157,6 +175,8 @@ export interface PartsWrite {
   readonly value: readonly Named[];
   /** Expiry times by property name; 0 means never. These properties count as written even if their value is unchanged. */
   readonly expiries?: ReadonlyMap<string, number> | undefined;
+  /** The same holds for the contested properties. Each keeps the expiry of the value that the writer has chosen. */
+  readonly resolves?: boolean | undefined;
   readonly dot: Dot;
   readonly stamp: Stamp;
 }
@@ -166,12 +186,13 @@ export interface PartsWrite {
  * Parts that the writer sent back unchanged do not count as written: they stay as they are, or stay removed. Parts that the writer had not
  * seen are kept.
  */
-export function writeParts({ held, writerSeen, value, expiries, dot, stamp }: PartsWrite): Parts {
+export function writeParts({ held, writerSeen, value, expiries, resolves, dot, stamp }: PartsWrite): Parts {
   const joined = unexpiredParts(joinParts(held), stamp.ms);
   const removed = joinRemoved(held.map((state) => state.removed));
   const counted = countedIn(joined);
   const wasSeen = (part: Part): boolean => hasSeen(writerSeen, part.dot);
   const asRead = latestParts(joined.filter(wasSeen));
+  const resolved = resolves === true ? contestedParts(joined.filter(wasSeen), stamp.ms) : undefined;
   const own: Part[] = [];
   const kept = new Set<string>();
   /**
@@ -184,7 +205,8 @@ export function writeParts({ held, writerSeen, value, expiries, dot, stamp }: Pa
   const set = new Set<string>();
   for (const part of new Map(value.map((named) => [named.name, named])).values()) {
     const shares = counted.get(part.name);
-    const expiresAtMs = expiries?.get(part.name);
+    const rivals = resolved?.get(part.name);
+    const expiresAtMs = expiries?.get(part.name) ?? (rivals && (rivals.find((rival) => isSame(part, rival))?.expiresAtMs ?? 0));
     if (expiresAtMs === undefined && isSame(part, asRead.get(part.name))) {
       kept.add(part.name);
       if (hasReadMore && shares === undefined) own.push({ ...part, dot, stamp });
@@ -290,9 +312,14 @@ export function encodeParts({ seen, parts, removed }: Parts, format: PartsFormat
     last = part;
   }
   const by = [...[...writes].map(([write, its]) => `[${write},${format.write(its)}]`), ...encodeRemoved(removed, format.write([]))];
+  if (writes.size > 1 && contestedParts(parts, 0).size > 0) by.push(elementOf(NO_WRITE, 0, format.write([])));
   const counters = [...seen].map(([incarnation, counter]) => `"${formatIncarnation(incarnation)}":${counter}`).sort();
   return `{"seen":{${counters.join(",")}},"by":[${by.join(",")}]}`;
 }
+
+/** A value with contested parts ends with a removal of nothing, so that the store can index it without decoding it. */
+const NO_WRITE: Dot = { incarnation: incarnationIn("0".repeat(16)), counter: 1 };
+export const CONTESTED_END = `${elementOf(NO_WRITE, 0, "{}")}]}`;
 
 function isOfSameWrite(a: Part, b: Part): boolean {
   return a.dot === b.dot && a.stamp === b.stamp && a.isShare === b.isShare && a.expiresAtMs === b.expiresAtMs;
@@ -352,8 +379,8 @@ let lastRead: { readonly name: string; readonly incarnation: Incarnation } | und
 const INCARNATION = /^"[0-9a-f]{16}"$/;
 const COUNT = /^(0|[1-9][0-9]{0,14})$/;
 
-function isSame(a: Named, b: Named | undefined): boolean {
-  return b !== undefined && (a.value === b.value || canonicalPart(a.value) === canonicalPart(b.value));
+function isSame(written: Named, read: Named | undefined): boolean {
+  return read !== undefined && isSentBack(written.value, read.value);
 }
 
 function identity({ name, dot }: Part): string {
@@ -411,8 +438,8 @@ function joinRemoved(lists: readonly (readonly RemovedPart[])[]): RemovedPart[] 
 }
 
 /** 48 bits, and never 0. A new part is mistaken for a removed one with a probability of 2^-43. */
-function hashOfPart({ name, value }: Property): number {
-  const text = `${name}:${canonicalPart(value)}`;
+export function hashOfPart({ name, value }: Property): number {
+  const text = `${name}:${comparablePart(value)}`;
   let low = 0x811c9dc5;
   let high = 0x9747b28c;
   for (let i = 0; i < text.length; i++) {

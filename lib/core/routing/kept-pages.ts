@@ -13,6 +13,7 @@ export function keepValue(value: KvValue): KvValue {
   return {
     ...{ contentType, value: Buffer.from(value.value), token, tag, dot, siblings, rule, expiresAtMs, expiresInMs },
     ...{ writer, writtenMs, writtenTick },
+    ...(siblings > 1 && { contested: value.contested }),
     ...(partsExpireAtMs && partsExpireInMs && { partsExpireAtMs, partsExpireInMs }),
   };
 }

@@ -17,6 +17,7 @@ import { dotOfKey, includesDot, type Dot, type DotKey } from "../data/dot.ts";
 import { bytesOfChars } from "../data/bytes.ts";
 import { decodeSiblings } from "../data/codec.ts";
 import { dotAtEnd, entryAt, EXPIRY, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
+import { mayConflict } from "../policy/stored.ts";
 import { joinMarks, UNKNOWN, type Mark } from "../rows/mark.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
 import type { Store } from "./store.ts";
@@ -165,7 +166,7 @@ function fixedRows(
 
 export function holdsSeveral(reader: StorageReader, key: EntryKey): boolean {
   const record = valueAt(reader, entryAt(key));
-  return record !== undefined && record !== "damaged" && decodeSiblings(record).length > 1;
+  return record !== undefined && record !== "damaged" && mayConflict(decodeSiblings(record));
 }
 
 /** Quarantine marks for the keys that lost a value. A lost dot whose key is unknown is added to all of them. */

@@ -29,6 +29,7 @@ import {
   severalAt,
   type EntryKey,
 } from "../data/layout.ts";
+import { mayConflict } from "../policy/stored.ts";
 import { holdsSeveral, concludeScrub, type ScrubEvidence, type ScrubFinding } from "./scrub-findings.ts";
 import { Slice } from "../pace.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
@@ -174,7 +175,7 @@ export class Scrub {
       this.#evidence.damagedEntries.add(key);
       return;
     }
-    if (siblings.length > 1 && !isRow(this.#store.reader, severalAt(key))) this.#evidence.several.add(key);
+    if (mayConflict(siblings) && !isRow(this.#store.reader, severalAt(key))) this.#evidence.several.add(key);
     this.#evidence.tally.keyCount++;
     for (const sibling of siblings) this.#visitSibling(key, sibling);
   }

@@ -40,6 +40,7 @@ import {
   severalAt,
   UNCHECKED,
 } from "../data/layout.ts";
+import { mayConflict } from "../policy/stored.ts";
 import { encodeMark, joinMarks, readMark, UNKNOWN } from "../rows/mark.ts";
 import type { Storage, StorageChange, StorageKey } from "../ports.ts";
 import { Store, type StoreOptions } from "./store.ts";
@@ -222,7 +223,7 @@ interface Sums {
 function recount(options: StoreOptions, at: StorageKey, siblings: Siblings, sums: Sums): StorageChange[] {
   const key = Buffer.from(at.slice(ENTRY.length), "latin1");
   const rows: StorageChange[] = [{ key: at, value: encodeSiblings(siblings) }];
-  if (siblings.length > 1) rows.push({ key: severalAt(key.toString("latin1")), value: key });
+  if (mayConflict(siblings)) rows.push({ key: severalAt(key.toString("latin1")), value: key });
   for (const sibling of siblings) {
     sums.tally.add(sibling.dot, sibling.digest);
     if (sibling.writer === options.name && compareStamps(sibling.stamp, sums.stamp) > 0) sums.stamp = sibling.stamp;

@@ -50,7 +50,7 @@ export interface BrokerLinkDeps {
   /** Ids are in their internal format: eight characters, one per byte. */
   readonly self: { readonly id: string; readonly instance: string; readonly name: string };
   readonly node: ServedNode;
-  readonly kv: Pick<Kv, "watch" | "write" | "list" | "siblings">;
+  readonly kv: Pick<Kv, "watch" | "write" | "list" | "get" | "siblings">;
   readonly confirmed: BridgeDeps["confirmed"];
   /** While this is true, changes wait, because this node's copy may show writes that will be discarded. */
   readonly mayHaveDiverged: () => boolean;

@@ -44,9 +44,8 @@ export function createBaseMemory(keyspace: Keyspace): BaseMemory {
     const { key } = pair;
     const held = kv.siblings(key);
     const equals = (sibling: KvValue): boolean => isSame(sibling, pair);
-    const merged = kv.get(key);
-    if (held.some(equals) || (merged !== undefined && equals(merged))) return undefined;
-    const [shown] = held;
+    const shown = kv.get(key);
+    if (held.some(equals)) return undefined;
     const sentDigests = [...sent.values()].map((digests) => digests.get(key));
     if (sentDigests.includes(digestOf(pair.value))) return undefined;
     if (shown === undefined) return pair;

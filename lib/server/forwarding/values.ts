@@ -2,6 +2,7 @@
 import { membersInJson } from "../../core/collections/member-json.ts";
 import { sourceOf, type Held } from "../../core/collections/source.ts";
 import { CollectionView } from "../../core/collections/view.ts";
+import { resolvesOf } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Collection, CollectionResult, CollectionMember } from "../../core/interface/collections.ts";
 import type { KvEvent, KvListing, KvValue, KvWhy, KvWhyWrite } from "../../core/interface/kv.ts";
@@ -11,6 +12,8 @@ export interface SentValue extends Omit<KvValue, "value" | "collection"> {
   /** Undefined for a collection whose members were left out. */
   readonly value: Uint8Array | undefined;
   readonly collection: Pick<Collection, "type" | "count"> | undefined;
+  /** Takes the place of `value` in a partial alternative, which no receiver must mistake for the whole collection. */
+  readonly part?: Uint8Array;
 }
 
 /** The same shapes, with values of the type V. */
@@ -36,11 +39,15 @@ export type SentEvent = Omit<KvEvent, "value"> & { readonly value: SentValue | u
 export function sentValue(value: KvValue, collectionBytesMax = Infinity): SentValue {
   const { contentType, token, tag, dot, siblings, rule, expiresAtMs, expiresInMs, writer, writtenMs, writtenTick = 0 } = value;
   const { collection, approximateBytes } = value;
+  const contested = siblings > 1 ? value.contested : undefined;
+  const isPart = resolvesOf(token) === "some";
   const isLeftOut = collection !== undefined && (approximateBytes ?? 0) > collectionBytesMax;
   const partsExpireAtMs = rule === "fields" && !isLeftOut ? value.partsExpireAtMs : undefined;
   return {
     ...{ contentType, token, tag, dot, siblings, rule, expiresAtMs, expiresInMs, writer, writtenMs, writtenTick, approximateBytes },
-    value: isLeftOut ? undefined : value.value,
+    value: isLeftOut || isPart ? undefined : value.value,
+    ...(isPart && { part: value.value }),
+    ...(contested !== undefined && { contested }),
     collection: collection && { type: collection.type, count: collection.count },
     ...(partsExpireAtMs !== undefined && partsExpireAtMs.size > 0 && { partsExpireAtMs, partsExpireInMs: value.partsExpireInMs! }),
   };
@@ -56,8 +63,8 @@ export function withoutVersion(value: KvValue): SentValue {
 }
 
 export function receivedValue(sent: SentValue): KvValue {
-  const { value, collection: head } = sent;
-  if (head === undefined) return sent as KvValue;
+  const { part, value = part, collection: head } = sent;
+  if (head === undefined) return (part === undefined ? sent : { ...sent, value }) as KvValue;
   const json = (): Uint8Array => {
     if (value !== undefined) return value;
     throw new ConcordError("too-large", "the members of this collection were not sent along; read its key");

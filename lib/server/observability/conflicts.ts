@@ -1,8 +1,8 @@
-/** Counts the keys whose concurrent values a client must resolve, for doctor and the page. */
+/** Counts conflicts, for doctor, the page and the metric. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { KvValue, NodeStatus } from "../../core/interface/kv.ts";
+import type { NodeStatus } from "../../core/interface/kv.ts";
 import type { Source } from "../../core/interface/remote.ts";
 
 const COUNTED_MAX = 1_000;
@@ -14,11 +14,18 @@ const REST_FACTOR = 20;
 
 type Keys = Pick<Source, "conflicts">;
 
+export interface ConflictCount {
+  /** At most 1,000. */
+  readonly keys: number;
+  /** The values that reads of those keys hide. */
+  readonly hidden: number;
+}
+
 /** The function resolves with undefined if some keys are out of reach. Concurrent callers share one count. */
-export function createConflictCount(keys: Keys): () => Promise<number | undefined> {
-  let last: Promise<number | undefined> = Promise.resolve(undefined);
+export function createConflictCount(keys: Keys): () => Promise<ConflictCount | undefined> {
+  let last: Promise<ConflictCount | undefined> = Promise.resolve(undefined);
   let validUntilMs = -Infinity;
-  const run = async (): Promise<number | undefined> => {
+  const run = async (): Promise<ConflictCount | undefined> => {
     const startMs = performance.now();
     validUntilMs = Infinity;
     try {
@@ -35,20 +42,20 @@ export function createConflictCount(keys: Keys): () => Promise<number | undefine
   return () => (performance.now() < validUntilMs ? last : (last = run()));
 }
 
-async function countUnresolved(keys: Keys): Promise<{ readonly count: number; readonly pages: number }> {
-  let count = 0;
+async function countUnresolved(keys: Keys): Promise<{ readonly count: ConflictCount; readonly pages: number }> {
+  const hidden: number[] = [];
   let pages = 0;
   for (const prefix of ["", OTHER_DATABASES]) {
     let after: string | undefined;
     do {
       const { entries, cursor } = await keys.conflicts({ ...PAGE, prefix, ...(after !== undefined && { after }) });
-      count += entries.filter(({ value }) => needsClient(value)).length;
+      hidden.push(...entries.slice(0, COUNTED_MAX - hidden.length).map(({ value }) => value.siblings - 1));
       pages++;
       after = cursor;
       await nextTurn();
-    } while (after !== undefined && count < COUNTED_MAX);
+    } while (after !== undefined && hidden.length < COUNTED_MAX);
   }
-  return { count: Math.min(count, COUNTED_MAX), pages };
+  return { count: { keys: hidden.length, hidden: hidden.reduce((sum, one) => sum + one, 0) }, pages };
 }
 
 /** A receipt outlasts its cause if a push has brought the nodes in sync. */
@@ -60,9 +67,4 @@ export function attentionOfOversized({ repairs, peers }: Pick<NodeStatus, "repai
       `The concurrent values of the key ${JSON.stringify(key)}${database === 0 ? "" : ` in database ${database}`} are too large to merge. ` +
       "Until you overwrite or delete it on this node, repairs do not complete, and keys that were deleted elsewhere may stay here.",
   );
-}
-
-/** The other rules merge all values into one. A collection has siblings only if the key has several types. */
-export function needsClient({ rule, collection }: KvValue): boolean {
-  return rule === "latest" || rule === "siblings" || collection !== undefined;
 }

@@ -1,6 +1,7 @@
 /** The metrics of a node: the name, help text and source of each. The names are a public interface and include the unit. */
 import { statSync } from "node:fs";
 import { dirname } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { diskSpace } from "../../storage/disk-space.ts";
 import { RENEWAL_FAULTS, type RenewalFault } from "../certificate.ts";
 import type { HttpServer } from "../../net/listener/server.ts";
@@ -18,6 +19,7 @@ import type { LimitRefusals } from "../../api/commands/refusals.ts";
 import type { MetricsText } from "../../api/http/operator.ts";
 import type { Family, Metrics, Sample } from "../../runtime/metrics.ts";
 import { createLoopLag, type LoopLag } from "./loop-lag.ts";
+import type { ConflictCount } from "./conflicts.ts";
 import type { EventCounters } from "./counters.ts";
 
 export interface MetricsDeps {
@@ -27,6 +29,7 @@ export interface MetricsDeps {
   readonly stores: Pick<KvStores, "all">;
   readonly clock: Clock;
   readonly counters: EventCounters;
+  readonly conflicts: () => Promise<ConflictCount | undefined>;
   /** The data file. Undefined for an in-memory node. */
   readonly file: string | undefined;
   readonly isReady: () => boolean;
@@ -48,8 +51,12 @@ export interface NodeMetrics {
   stop(): void;
 }
 
+/** After this long, a scrape gets the last count of conflicts. */
+const COUNT_WAIT_MS = 1_000;
+
 export function createNodeMetrics(deps: MetricsDeps): NodeMetrics {
   const lag = createLoopLag();
+  let hidden = 0;
   const families = [
     ...httpMetrics(deps),
     ...clientMetrics(deps),
@@ -59,12 +66,15 @@ export function createNodeMetrics(deps: MetricsDeps): NodeMetrics {
     ...peerMetrics(deps),
     ...repairMetrics(deps),
     ...storeMetrics(deps),
+    gauge("concord_siblings", "Values that reads hide, in the first 1,000 keys with a conflict.", () => hidden),
     ...deps.families,
     ...processMetrics(deps, lag),
   ];
   let loading: Promise<Metrics> | undefined;
   return {
     async text() {
+      const counting = deps.conflicts().then((count) => (hidden = count?.hidden ?? hidden));
+      await Promise.race([counting, sleep(COUNT_WAIT_MS, undefined, { ref: false })]);
       const metrics = await (loading ??= import("../../runtime/metrics.ts").then(({ createMetrics }) => createMetrics(families)));
       return { contentType: metrics.contentType, text: await metrics.text() };
     },
@@ -299,11 +309,6 @@ function storeMetrics({ stores, counters, file }: MetricsDeps): Family[] {
       "concord_values",
       "Number of stored values, including siblings and the members of collections.",
       sum((store) => store.durable.count),
-    ),
-    gauge(
-      "concord_siblings",
-      "Values in excess of one per key, caused by concurrent writes.",
-      sum((store) => store.durable.siblingCount),
     ),
     gauge(
       "concord_context_identities",

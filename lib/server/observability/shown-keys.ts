@@ -5,7 +5,6 @@ import { TYPE_NAMES } from "../../core/interface/collections.ts";
 import type { Kv, KvListing, KvValue } from "../../core/interface/kv.ts";
 import { isTextType } from "../../core/json/text.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
-import { needsClient } from "./conflicts.ts";
 
 const KEYS_MAX = 20;
 const VALUES_MAX = 8;
@@ -31,17 +30,13 @@ export function showKeys(
 ): object {
   try {
     const first = (method: "list" | "conflicts") => ALL_DATABASES.flatMap((prefix) => kv[method]({ ...PREVIEW, prefix }).entries);
-    const entries = [
-      ...first("list").slice(0, KEYS_MAX),
-      ...first("conflicts").filter(({ value }) => needsClient(value)),
-      ...recent.flatMap((key) => entryAt(kv, key)),
-    ];
+    const entries = [...first("list").slice(0, KEYS_MAX), ...first("conflicts"), ...recent.flatMap((key) => entryAt(kv, key))];
     const shown = [...new Map(entries.map(({ key, value }) => [key, value]))].map(([key, value]) => ({
       key,
       partition: partitionOf?.(key),
       // No single dot identifies a value that consists of several writes.
-      tag: value.collection !== undefined || (value.siblings > 1 && !needsClient(value)) ? value.tag : undefined,
-      values: (value.siblings > 1 && needsClient(value) ? kv.siblings(key) : [value]).slice(0, VALUES_MAX).map(showValue),
+      tag: value.collection !== undefined || (value.rule !== "latest" && value.rule !== "siblings") ? value.tag : undefined,
+      values: (value.siblings > 1 ? kv.siblings(key) : [value]).slice(0, VALUES_MAX).map(showValue),
     }));
     return { shown, recent };
   } catch {

@@ -62,6 +62,15 @@ test("Put and Get return the value, its writer, and vector clocks that reflect c
   const both = (await call("Get", { key: "hello" })).versions as Version[];
   t.deepEqual(both.map(({ value }) => value).sort(), ["5 Körbe", "beside"]);
 
+  await node.command("HSET record f old g kept");
+  const { token } = node.kv.get("record")!;
+  for (const f of [1, 2]) await node.kv.write([{ key: "record", value: Buffer.from(JSON.stringify({ f, g: "kept" })), token }]);
+  const records = (await call("Get", { key: "record" })).versions as Version[];
+  t.deepEqual(
+    records.map(({ value }) => JSON.parse(value)),
+    [2, 1].map((f) => ({ f, g: "kept" })),
+  );
+
   await call("Put", { key: "bin", data: Buffer.from([0xff, 0]) });
   t.deepEqual([...(await call("Get", { key: "bin" })).versions[0].data], [0xff, 0]);
   t.deepEqual(await call("Get", { key: "none" }), { versions: [], error_message: "key not found" });

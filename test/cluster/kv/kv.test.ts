@@ -141,7 +141,7 @@ test("get shows one of the siblings, the same one that siblings shows first", as
   const { kv } = await createDrivenNode("a");
   for (const text of ["1", "2", "3"]) await kv.write([put("k", text, { beside: true })]);
   t.is(textOf(kv.get("k")), "3", "the latest");
-  t.deepEqual(kv.siblings("k").map(textOf), ["3", "1", "2"]);
+  t.deepEqual(kv.siblings("k").map(textOf), ["3", "2", "1"]);
 });
 
 /** Includes keys with common byte prefixes, and multi-byte characters. */

@@ -88,7 +88,7 @@ test("a union keeps all added elements, even those that the write's token had no
   for (const node of [a, b]) t.deepEqual((shown(node, "cart:1") as string[]).sort(), ["a", "b", "y"]);
   t.deepEqual(
     a.kv.siblings("cart:1").map((value) => value.contentType),
-    ["", ""],
+    [""],
     "no reader sees what is stored",
   );
 });
@@ -112,7 +112,7 @@ test("fields, max, min and siblings apply to reads, listings and watchers", asyn
     );
     t.deepEqual(
       node.kv.conflicts({ limit: 10 }).entries.map(({ key }) => key),
-      ["all:", "config:", "high:", "low:"],
+      ["all:"],
     );
   }
   t.true(...someOf(seen, (value) => JSON.stringify(value) === '{"size":1,"colour":2}'));

@@ -50,23 +50,28 @@ export interface Cluster {
   readonly cut: () => void;
   /** Loses the pushes to the other nodes, which stay up. */
   readonly withoutPushes: <T>(work: () => Promise<T>) => Promise<T>;
-  /** Restores the links, and returns when all nodes hold the same entries. */
-  readonly heal: () => Promise<void>;
+  /** Restores the links, and returns when all nodes hold the same entries. With `some`, the other nodes stay cut off. */
+  readonly heal: (some?: readonly DrivenNode[]) => Promise<void>;
 }
 
-export async function startNodes(count: number): Promise<Cluster> {
+export async function startNodes(count: number, merge: readonly string[] = []): Promise<Cluster> {
   const names = ["a", "b", "c"].slice(0, count);
-  const { nodes, network, tick } = await createDrivenCluster(names);
-  const isSettled = (): boolean => new Set(nodes.map(({ node }) => JSON.stringify(node.replica.store.summary()))).size === 1;
+  const { nodes, network, tick } = await createDrivenCluster(names, { merge });
+  const linkOnly = (linked: readonly DrivenNode[]): void => {
+    for (const [at, name] of names.entries()) {
+      const { node } = nodes[at]!;
+      const receive: typeof node.receive = (from, message, reply) => {
+        const sender = nodes[names.indexOf(from)]!;
+        if (linked.includes(sender) && linked.includes(nodes[at]!)) node.receive(from, message, reply);
+        else sender.node.unreachable(name, "the link is cut");
+      };
+      network.attach(name, { receive, unreachable: (to, why) => node.unreachable(to, why) });
+    }
+  };
   return {
     nodes,
     tick,
-    cut() {
-      for (const [at, name] of names.entries()) {
-        const receive = (from: string): void => nodes[names.indexOf(from)]!.node.unreachable(name, "the link is cut");
-        network.attach(name, { receive, unreachable: (to, why) => nodes[at]!.node.unreachable(to, why) });
-      }
-    },
+    cut: () => linkOnly([]),
     async withoutPushes(work) {
       for (const [at, name] of names.entries()) {
         const { node } = nodes[at]!;
@@ -81,8 +86,9 @@ export async function startNodes(count: number): Promise<Cluster> {
       for (const [at, name] of names.entries()) network.attach(name, nodes[at]!.node);
       return result;
     },
-    async heal() {
-      for (const [at, name] of names.entries()) network.attach(name, nodes[at]!.node);
+    async heal(some = nodes) {
+      linkOnly(some);
+      const isSettled = (): boolean => new Set(some.map(({ node }) => JSON.stringify(node.replica.store.summary()))).size === 1;
       for (let seconds = 0; seconds === 0 || !isSettled(); seconds++) {
         assert.ok(seconds < 100, "the nodes do not converge");
         await tick();

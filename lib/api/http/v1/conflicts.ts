@@ -6,6 +6,7 @@ import { andThen } from "../../../core/routing/keyspace.ts";
 import { json } from "../exchange/response.ts";
 import { cursor, decodeCursor, encodeCursor, PAGE_BYTES } from "./list.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
+import { aboutConflict, contestedMembers } from "./read.ts";
 import * as schemas from "./schemas.ts";
 import { dbOrAll } from "./types/databases.ts";
 
@@ -18,6 +19,7 @@ const page = v.object({
       siblings: v.pipe(v.number(), v.description("How many different values it holds.")),
       rule: v.pipe(v.string(), v.description("The merge policy that produced the visible value.")),
       token: v.pipe(v.string(), v.description("Covers all siblings: a write with this token replaces them.")),
+      ...contestedMembers,
     }),
   ),
   cursor: v.optional(v.pipe(v.string(), v.description("Requests the next page; absent on the last one."))),
@@ -26,8 +28,8 @@ const page = v.object({
 export function createConflicts({ keyspace, commands }: OperationDeps): Operation {
   const conflictOf = (stored: string, value: KvValue) => {
     const { database, key } = splitDatabase(stored);
-    const { siblings, rule, token } = value;
-    return { key, siblings, rule, token, db: database, type: commands.values.typeOf(stored, value) };
+    const { siblings, rule } = value;
+    return { key, siblings, rule, ...aboutConflict(value), db: database, type: commands.values.typeOf(stored, value) };
   };
 
   const readPage = async (prefix: string, limit: number, after: string | undefined) => {
@@ -51,8 +53,8 @@ export function createConflicts({ keyspace, commands }: OperationDeps): Operatio
   return createOperation({
     summary: "Lists the keys that hold several values",
     description:
-      "A key keeps concurrent values until a client reads them and writes a replacement. The cost depends on the number of conflicts, not on the number of " +
-      "keys. GET /v1/kv/<key>?siblings shows the values. A short page is not necessarily the last: follow the cursor.",
+      "A key has a conflict while a read hides a value that someone wrote. Values that merge are none. The cost depends on the number of keys with concurrent " +
+      "writes. GET /v1/kv/<key>?siblings shows the values. A short page is not necessarily the last: follow the cursor.",
     query: {
       db: dbOrAll,
       prefix: v.optional(schemas.prefix, ""),

@@ -156,11 +156,11 @@ export function entryParts(listed: Listed, withValue: boolean): Part[] {
   return withValue ? [`${about.slice(0, -1)},"value":`, value.collection!, `,${names.slice(1)}`] : [about];
 }
 
-export function entryText({ key, type, value }: Listed, withValue: boolean): string {
+export function entryText({ key, type, value }: Listed, withValue: boolean, more?: object): string {
   const siblings = value.siblings > 1 ? value.siblings : undefined;
   const about = { key, type, bytes: value.value.length, siblings, expiresIn: expiresIn(value) };
   if (!withValue) return JSON.stringify({ ...about, contentType: value.contentType === "" ? undefined : value.contentType });
-  const names = JSON.stringify({ etag: etagOf(value.tag), token: value.token });
+  const names = JSON.stringify({ etag: etagOf(value.tag), token: value.token, ...more });
   return `${JSON.stringify(about).slice(0, -1)},${valueField(value)},${names.slice(1)}`;
 }
 

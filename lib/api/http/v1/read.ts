@@ -11,6 +11,7 @@ import * as schemas from "./schemas.ts";
 import { db, storedKey } from "./types/databases.ts";
 import { exactField, expiresIn, mediaTypeOf } from "../exchange/value.ts";
 import * as v from "valibot";
+import { resolvingToken } from "../../../core/data/token.ts";
 
 /**
  * A stored value may be HTML with a script, served from the node's own origin. These headers make a browser isolate it, run nothing in it,
@@ -38,9 +39,23 @@ export const sibling = v.object({
   expiresIn: v.optional(v.number()),
 });
 
+export const contestedMembers = {
+  contested: v.optional(v.pipe(v.array(v.string()), v.description("The first ten fields or members that have several values."))),
+  partial: v.optional(
+    v.pipe(v.literal(true), v.description("The siblings hold only contested members, and a write with the token changes no others.")),
+  ),
+};
+
+/** The token that resolves the key's conflict, and `contestedMembers`. */
+export function aboutConflict(value: KvValue): { readonly token: string; readonly contested?: readonly string[]; readonly partial?: true } {
+  const { contested } = value;
+  return { token: resolvingToken(value), ...(contested && { contested: contested.names }), ...(contested?.isPartial && { partial: true }) };
+}
+
 const siblingList = v.object({
   key: v.string(),
   token: v.pipe(v.string(), v.description("Covers all siblings: a write with this token replaces them.")),
+  ...contestedMembers,
   siblings: v.array(sibling),
 });
 
@@ -65,7 +80,7 @@ export function createRead({ keyspace, commands }: OperationDeps): Operation {
     responses: {
       200: { description: "The value.", headers: valueHeaders, content: { "*/*": undefined } },
       300: {
-        description: "All siblings. The first is the one that a normal read returns.",
+        description: "The value that a normal read returns, and then the same with each hidden value in its place.",
         headers: valueHeaders,
         content: { "application/json": siblingList },
       },
@@ -90,7 +105,8 @@ export function createRead({ keyspace, commands }: OperationDeps): Operation {
       if (matchesTag(headers["if-none-match"], value.tag)) return c.body(null, 304, metadata);
       if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
         const list = siblingsText(kv.siblings(stored), query.types ? typeOf : undefined);
-        return json(c, `{"key":${JSON.stringify(key)},"token":"${value.token}","siblings":[${list}]}`, 300, metadata);
+        const about = { key, ...aboutConflict(value) };
+        return json(c, `${JSON.stringify(about).slice(0, -1)},"siblings":[${list}]}`, 300, { ...metadata, "concord-token": about.token });
       }
       if (isLargeCollection(value)) return jsonOfParts(c, [value.collection!], { ...metadata, ...SANDBOX_HEADERS });
       return respond(c, value.value, 200, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });

@@ -34,7 +34,7 @@ export interface LocalKey {
 }
 
 export interface LocalValuesOptions {
-  readonly kv: Pick<Kv, "siblings">;
+  readonly kv: Pick<Kv, "get" | "siblings">;
   /** The largest collection whose JSON is built. */
   readonly collectionBytesMax: number;
   readonly storage: Pick<StorageReader, "get">;
@@ -52,17 +52,19 @@ export class LocalValues {
 
   /** Throws `damaged` if the key's stored record is corrupt. */
   of(key: string): LocalKey {
-    const values = this.#options.kv.siblings(key);
-    const collections = values.filter(({ collection }) => collection !== undefined);
-    if (collections.length === 0) return this.#ownValues(key);
+    const { kv } = this.#options;
+    const shown = kv.get(key);
+    const otherTypes = kv.siblings(key).filter(({ collection }) => collection?.type !== shown?.collection?.type);
+    const collections = [shown ?? [], otherTypes].flat().filter(({ collection }) => collection !== undefined);
+    if (shown === undefined || collections.length === 0) return this.#ownValues(key);
     const isTooLarge = ({ approximateBytes = 0 }: KvValue): boolean => approximateBytes > this.#options.collectionBytesMax;
     const members = collections.map((value) => ({ text: isTooLarge(value) ? value.tag : textOf(value), writtenNs: undefined }));
     // A plain value hides a collection. Otherwise the key's own values are a part of the collection.
-    const plain = values.length > collections.length ? this.#ownValues(key) : undefined;
+    const plain = shown.collection === undefined ? this.#ownValues(key) : undefined;
     return {
       held: [...members.toReversed(), ...(plain?.held ?? [])],
       text: plain?.text ?? members[0]!.text,
-      token: collections[0]!.token,
+      token: shown.token,
       isTooLarge: collections.some(isTooLarge),
     };
   }

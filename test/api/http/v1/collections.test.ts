@@ -132,7 +132,7 @@ test.serial("a conflict of types is listed, read and resolved over HTTP, and an 
   t.like((await send(url, "GET", "/v1/conflicts")).json, { conflicts: [{ key: "k", siblings: 2 }] });
   const { because, writes } = (await send(url, "GET", "/v1/why/k")).json as { because: string; writes: { value: string }[] };
   t.deepEqual([because.split(":")[0], writes.map(({ value }) => value)], ["the string hides a list", ["a", "a", "text"]]);
-  t.deepEqual((await send(url, "GET", "/v1/export")).json, { key: "k", value: "text" });
+  t.deepEqual((await send(url, "GET", "/v1/export")).json, { key: "k", hidden: 1, value: "text" });
   await connect(url).resolve("k", (values) => values[1]);
   t.deepEqual([await run("LRANGE k 0 -1"), (await send(url, "GET", "/v1/conflicts")).json], ["[$a $a]", { conflicts: [] }]);
 });

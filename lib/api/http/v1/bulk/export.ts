@@ -56,7 +56,10 @@ export const exportedLine = v.pipe(
     ),
     more: v.optional(v.pipe(v.literal(true), v.description("With inParts: the next line continues this collection."))),
     hidden: v.optional(
-      v.pipe(v.number(), v.description("With inParts: how many collections of other types the key hides. They are left out.")),
+      v.pipe(
+        v.number(),
+        v.description("How many of the key's conflicting values are left out: those of fields, members, counters and other types."),
+      ),
     ),
     waiting: v.optional(
       v.pipe(v.literal(true), v.description("Replaces the value if this node's disk has lost it and no peer has repaired it yet.")),
@@ -119,16 +122,15 @@ function hasSiblingLines({ siblings, rule, collection }: KvValue): boolean {
 
 function lineOf(reader: KeyReader, key: string, value: KvValue, inParts: boolean): string | Part[] {
   const siblings = hasSiblingLines(value) ? reader.siblings(key) : [];
-  // A line has no place for a collection that a string value or another collection hides.
+  // A line has no place for a hidden collection, or for other alternatives of a value that merges.
   const values = siblings.filter(({ collection }) => collection === undefined);
-  const hidden = value.collection === undefined ? siblings.length - values.length : value.siblings - 1;
-  const name = `{"key":${JSON.stringify(key)},${inParts && hidden > 0 ? `"hidden":${hidden},` : ""}`;
+  const hidden = hasSiblingLines(value) ? siblings.length - values.length : value.siblings - 1;
+  const name = `{"key":${JSON.stringify(key)},${hidden > 0 ? `"hidden":${hidden},` : ""}`;
   if (isLargeCollection(value) && inParts) return [partLinesOf(name, value)];
   if (isLargeCollection(value)) return [`${name}"value":`, value.collection!, `${metadataOf(value)}}\n`];
   if (!hasSiblingLines(value)) return `${name}${membersOf(value)}}\n`;
-  // Some policies show a sibling other than the latest.
-  const shown = values.find((one) => one.contentType === value.contentType && Buffer.compare(one.value, value.value) === 0) ?? value;
-  const others = values.filter((one) => one !== shown).map((one) => `{${membersOf(one, SIBLING_DEPTH_MAX)}}`);
+  const [shown = value] = values;
+  const others = values.slice(1).map((one) => `{${membersOf(one, SIBLING_DEPTH_MAX)}}`);
   if (others.length === 0) return `${name}${membersOf(shown)}}\n`;
   return `${name}${membersOf(shown)},"siblings":[${others.join(",")}]}\n`;
 }

@@ -40,6 +40,7 @@ export interface WantedKey {
 type Members = ReadonlyMap<string, string>;
 
 const KNOWN: ReadonlySet<string> = new Set([
+  "hidden",
   "key",
   "value",
   "contentType",

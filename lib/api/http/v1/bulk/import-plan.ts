@@ -114,7 +114,7 @@ function readCurrent(kv: Reader, key: string): KvValue | "damaged" | undefined {
 }
 
 function isUpToDate(kv: Reader, key: string, current: KvValue, wanted: readonly WantedValue[]): boolean {
-  const values = current.siblings === 1 || isMerge(current.rule) ? [current] : kv.siblings(key);
+  const values = current.siblings === 1 || isMerge(current.rule) || current.contested !== undefined ? [current] : kv.siblings(key);
   return values.length === wanted.length && wanted.every((one) => values.some((value) => isSame(value, one)));
 }
 
@@ -145,7 +145,7 @@ function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
 
 function operationsFor(target: Target, values: readonly WantedValue[]): readonly KeyOperation[] {
   const [shown, ...siblings] = values as readonly [WantedValue, ...WantedValue[]];
-  const [first = shown, ...others] = siblings;
+  const [first = shown, ...others] = siblings.toReversed();
   const writes = writesOf(target, first);
   if (first === shown) return writes;
   // The latest of concurrent values is the visible one, so it is written last.

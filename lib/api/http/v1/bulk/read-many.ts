@@ -11,7 +11,7 @@ import { jsonOfParts, type Part } from "../../exchange/parts.ts";
 import { checkKey } from "../../exchange/value.ts";
 import { entry, entryParts, entryText, PAGE_BYTES } from "../list.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "../operation.ts";
-import { sibling, siblingsText } from "../read.ts";
+import { aboutConflict, contestedMembers, sibling, siblingsText } from "../read.ts";
 import * as schemas from "../schemas.ts";
 import { db, storedKey } from "../types/databases.ts";
 
@@ -38,6 +38,7 @@ const body = v.strictObject({
 
 const entryRead = v.object({
   ...entry.entries,
+  ...contestedMembers,
   values: v.optional(
     v.pipe(v.array(sibling), v.description("With siblings: all values, if there are several. The first is the visible one.")),
   ),
@@ -82,7 +83,7 @@ export function createReadMany({ keyspace, commands, bodies }: OperationDeps): O
         }
         const values = kv.siblings(stored[at]!);
         bytes += values.reduce((sum, each) => sum + each.value.length, 0);
-        parts.push(`${entryText(listed, true).slice(0, -1)},"values":[${siblingsText(values, typeOf)}]}`);
+        parts.push(`${entryText(listed, true, aboutConflict(value)).slice(0, -1)},"values":[${siblingsText(values, typeOf)}]}`);
       }
       const next = at < keys.length ? `,"next":${at}` : "";
       return jsonOfParts(c, ['{"entries":[', ...parts, `]${next}}`]);
