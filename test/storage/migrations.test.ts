@@ -21,7 +21,7 @@ import { testWithSmallDisk, withSmallDisk } from "../support/conditions.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { needTool } from "../torture/tools.ts";
 import { startChild, tamper } from "./disk.ts";
-import { forgetMigrations, linesIn, oldStore, writeOldFolder } from "./old-folder.ts";
+import { forgetMigrations, linesIn, OLD_KEYS, oldStore, writeOldFolder } from "./old-folder.ts";
 
 needTool("strace");
 
@@ -80,7 +80,7 @@ test("a restore converts the rows of an old backup", async (t) => {
   const [source, model, folder] = [createMemoryStorage(), createMemoryStorage(), await temporaryFolder(t)];
   await Promise.all([source.write(old), model.write(today)]);
   const input = backupOf({ storage: withCopies(source), name: "old", nowMs: 1, stopping, heal: () => Promise.resolve() });
-  t.like(await restoreBackup({ file: "old", input, folder, stopping }), { rows: old.length });
+  t.like(await restoreBackup({ file: "old", input, folder, stopping }), { rows: old.length, keys: OLD_KEYS });
   t.not(await migratedOf(folder), 0);
   holds(t, await inFolder(folder, linesIn), linesIn(model));
 });
@@ -143,15 +143,15 @@ test.serial("a kill before any sync or rename loses nothing, and the next start 
       t.false(readdirSync(folder).includes(".concord-compaction"));
     }
   }
-  // The count of rows differs after each batch: the index, two contexts and the mark.
-  t.true(states.size >= 6, [...states].join("; "));
+  // One before the first batch, one after each (the index, the WAL's mark, two contexts, the restore's mark, two totals), and the end.
+  t.is(states.size, 9, [...states].join("; "));
 });
 
 async function stateOf(folder: string): Promise<string> {
   const file = await openLmdbFile(folder, { areChecked: () => true });
-  const { count } = file.count!("\0", "\xff", 100_000);
+  const { rows } = file.range("\0", "\xff\xff", 100_000);
   await file.close();
-  return `${count} rows, ${await migratedOf(folder)} migrations`;
+  return `${rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0)} bytes, ${await migratedOf(folder)} migrations`;
 }
 
 /** Opens a copy of the folder on a disk that has this much room left, and copies the result back. Resolves with the refusal, if any. */

@@ -3,7 +3,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ByteWriter, writeRanges } from "../../lib/core/data/codec.ts";
 import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
-import { CONTEXT, contextAt, ENTRY, POINT, RESTORED } from "../../lib/core/data/layout.ts";
+import { CONTEXT, contextAt, ENTRY, META, POINT, RESTORED } from "../../lib/core/data/layout.ts";
 import { blankRecord } from "../../lib/core/interface/voters.ts";
 import { prefixOf } from "../../lib/core/partitions/partition-rows.ts";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
@@ -44,7 +44,9 @@ export async function oldStore(prefix = ""): Promise<{ readonly today: StorageCh
     writeRanges(row, store.context.chunksOf(writer));
     return { key: contextAt(writer), value: row.view() };
   });
-  const old = [...today.filter(({ key }) => !key.startsWith(CONTEXT)), ...contexts];
+  // Few writes are removed since the rebuild, so their number is the last byte.
+  const totals = { key: META, value: storage.get(META)!.subarray(0, -1) };
+  const old = [...today.filter(({ key }) => !key.startsWith(CONTEXT) && key !== META), ...contexts, totals];
   const prefixed = (rows: readonly StorageChange[]) => rows.map(({ key, value }) => ({ key: prefix + key, value }));
   return { today: prefixed(today), old: prefixed(old) };
 }

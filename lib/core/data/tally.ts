@@ -24,7 +24,7 @@ interface Recorded {
   readonly dotRoot: Hash128;
   readonly count: number;
   readonly keyCount: number;
-  readonly gone?: number | undefined;
+  readonly gone: number;
 }
 
 export class Tally {

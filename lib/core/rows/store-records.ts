@@ -18,8 +18,8 @@ export interface Meta {
   readonly stamp: Stamp;
   /** Identifies the cluster key that the digests were computed with. */
   readonly keyFingerprint: string;
-  /** The number of seen writes that are replaced or deleted. Undefined in records written by 0.1.0. */
-  readonly gone: number | undefined;
+  /** The number of seen writes that are replaced or deleted. */
+  readonly gone: number;
 }
 
 export function metaOf({ root, dotRoot, count, keyCount, gone }: Tally, stamp: Stamp, digestKey: DigestKey): Meta {
@@ -43,7 +43,7 @@ export function encodeMeta(meta: Meta): Uint8Array {
   writer.uint48(meta.stamp.ms);
   writer.varint(meta.stamp.tick);
   writer.fixedChars(meta.keyFingerprint);
-  if (meta.gone !== undefined) writer.varint(meta.gone);
+  writer.varint(meta.gone);
   return writer.view();
 }
 
@@ -57,7 +57,7 @@ export function decodeMeta(bytes: Uint8Array): Meta {
     keyCount: reader.varint(Number.MAX_SAFE_INTEGER),
     stamp: { ms: reader.uint48(), tick: reader.varint(0xffff) },
     keyFingerprint: reader.fixedChars(8),
-    gone: reader.left === 0 ? undefined : reader.varint(Number.MAX_SAFE_INTEGER),
+    gone: reader.varint(Number.MAX_SAFE_INTEGER),
   };
   reader.end();
   return meta;

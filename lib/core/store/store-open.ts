@@ -107,8 +107,6 @@ async function load(storage: Storage, options: StoreOptions, isRescued: boolean)
     const meta = decodeMeta(record);
     if (meta.keyFingerprint !== shortHash(options.digestKey, EMPTY)) return { problem: "its digests were made with another cluster key" };
     const store = new Store(storage, options, meta, loadContext(storage));
-    // Version 0.1.0 did not count removed dots, so initialise the count from the context.
-    if (meta.gone === undefined) store.tally.gone = store.context.dotCount() - meta.count;
     const finding = scrubAtOpen(store, isRescued);
     if (finding?.kind === "broken") return { problem: finding.problem };
     if (finding?.kind === "damaged") store.applyFix(finding.fix);

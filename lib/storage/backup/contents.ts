@@ -6,6 +6,7 @@ import { HISTORY, META, POINT, RESTORED } from "../../core/data/layout.ts";
 import { prefixBytesOf } from "../../core/partitions/partition-rows.ts";
 import { decodeMeta } from "../../core/rows/store-records.ts";
 import { readPoint } from "../../core/wire/point.ts";
+import { oldMeta } from "../migrations/removed-count.ts";
 import { LostKeys, type About, type Piece } from "./backup-format.ts";
 
 export interface BackupReport extends About {
@@ -47,7 +48,7 @@ export class Contents {
     let keys = this.#agreedKeys;
     for (const [key, value] of this.#rows) {
       const row = key.slice(prefixBytesOf(key));
-      if (row === META) keys += decodeMeta(value).keyCount;
+      if (row === META) keys += (oldMeta(value) ?? decodeMeta(value)).keyCount;
       if (row === TOTALS) keys += keyCountOffsetIn(value);
     }
     const point = this.#rows.get(POINT);

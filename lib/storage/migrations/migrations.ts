@@ -14,6 +14,7 @@ import { migratedOf, setMigrated } from "../folder.ts";
 import type { CompactableStorage } from "../lmdb/compaction.ts";
 import { splitContexts } from "./context-chunks.ts";
 import { groupIndex } from "./index-blocks.ts";
+import { countRemoved } from "./removed-count.ts";
 import { dropRestoreMark } from "./restore-mark.ts";
 
 interface Migration {
@@ -24,7 +25,7 @@ interface Migration {
 }
 
 /** Only append to this list, because folders record their position in it. */
-const MIGRATIONS: readonly Migration[] = [{ file: groupIndex }, { rows: splitContexts }, { rows: dropRestoreMark }];
+const MIGRATIONS: readonly Migration[] = [{ file: groupIndex }, { rows: splitContexts }, { rows: dropRestoreMark }, { rows: countRemoved }];
 
 /** `onRewrite` is called before a conversion that takes as long as a compaction. Rejects with ConcordError. */
 export async function migrateFile(folder: string, storage: CompactableStorage, onRewrite = (): void => undefined): Promise<void> {

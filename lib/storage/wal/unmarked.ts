@@ -10,6 +10,7 @@ import { PrefixedStorage } from "../../core/partitions/prefixed-storage.ts";
 import type { Storage, StorageKey } from "../../core/ports.ts";
 import { loadContext } from "../../core/rows/context-rows.ts";
 import { decodeMeta } from "../../core/rows/store-records.ts";
+import { oldMeta } from "../migrations/removed-count.ts";
 import { findWalRecords, firstSalt, type WalRecord } from "./wal-record.ts";
 
 export function unappliedRecords(wal: Buffer, segmentBytes: number, storage: Storage): WalRecord[] {
@@ -30,7 +31,8 @@ function isOutdated(segment: readonly WalRecord[], storage: Storage): boolean {
   for (const { changes } of segment) {
     for (const { key, value } of changes) {
       if (value === undefined || key.slice(prefixBytesOf(key)) !== META) continue;
-      const { count, gone = Infinity } = decodeMeta(value);
+      // Totals that do not count the removed writes cannot show that their segment is outdated.
+      const { count, gone } = oldMeta(value) === undefined ? decodeMeta(value) : { count: 0, gone: Infinity };
       seen.set(key, Math.max(seen.get(key) ?? 0, count + gone));
     }
   }
