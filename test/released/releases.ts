@@ -31,7 +31,8 @@
  * Of 0.7.0 the flags and responses, and the folders of voters are kept: plain-voters.br has format 10, and voters.br has 12.
  * Its other files are those of 0.6.0.
  *
- * Of 0.8.0 the flags and responses are kept. Its folders have the formats of 0.7.0.
+ * Of 0.8.0 the flags and responses are kept. Its folders have the formats of 0.7.0. Its gaps.br (see below) has format 5,
+ * and all gaps of a writer in one row.
  *
  * Of 0.9.0 the flags and responses are kept, and the only files with a new format:
  *
