@@ -2,8 +2,8 @@
 import { spawn, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { appendFile, mkdir, rm, stat, truncate } from "node:fs/promises";
-import { join } from "node:path";
+import { appendFile, cp, mkdir, rm, stat, truncate } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
@@ -11,8 +11,9 @@ import { doctor } from "../../cmd/commands/doctor.ts";
 import { members } from "../../cmd/commands/members.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { ring } from "../../cmd/commands/ring.ts";
+import { scrub } from "../../cmd/commands/scrub.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { releasedProgram } from "../released/releases.ts";
+import { NEWEST, releasedProgram, unpacked } from "../released/releases.ts";
 import { testWithSmallDisk, unshareFlag, withSmallDisk } from "../support/conditions.ts";
 import { send } from "../support/http.ts";
 import { MAIN, ROOT, slowTimer } from "../support/launch.ts";
@@ -160,37 +161,29 @@ testWithSmallDisk(
 );
 
 testWithSmallDisk(
-  "a folder of 0.3.0 works on a full disk, survives one during its conversion, and converts when there is space",
+  "without room to convert a folder of 0.3.0, the node refuses to start, and the last release still runs on it",
   async (t) => {
     const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
     const [port, options] = [await freePort(), { folder: join(folder, "data") }];
-    const old = await new NodeProcess(t, port, { ...options, program: await releasedProgram(t, "6f2023e") }).start({ wrap });
-    for (let part = 0; part < 10; part++) await putAll(old, pairs(`${part}/`, 1_000));
-    await old.end("SIGTERM");
+    await cp(await unpacked(t, "6f2023e", "stopped.br"), join(dirname(otherFile), "data"), { recursive: true });
     await takeFreeSpace();
-    const node = await new NodeProcess(t, port, options).start({ wrap });
-    const lastCompaction = (number: number) =>
-      waitFor(`compaction ${number} to end`, async () => {
-        const { last } = (await node.client.status()).compaction!;
-        return last?.number === number && last;
-      });
-    t.regex((await lastCompaction(1)).why ?? "", /compaction needs \d+ MiB of free space/);
-    t.like(await (await fetch(`${node.url}/v1/kv?prefix=0/`, { method: "DELETE" })).json(), { deleted: 1_000 });
-    const hash = await node.client.hash();
+    await truncate(otherFile, (await stat(otherFile)).size - 5 * MIB);
+    const node = new NodeProcess(t, port, options);
+    await node.launch({ wrap });
+    t.is((await node.exited).code, 4);
+    t.regex(node.lines.join("\n"), /must be converted once, and compaction needs \d+ MiB of free space/);
 
-    await rm(otherFile);
-    const asked = runCommand(compact, [`--node=${node.url}`]);
-    await waitFor("the second attempt", () => node.lines.filter((line) => line.includes("converting the data file")).length === 2);
-    await takeFreeSpace();
-    await asked;
-    t.is(await node.client.hash(), hash);
-    await node.end("SIGKILL");
+    const last = await new NodeProcess(t, port, { ...options, program: await releasedProgram(t, NEWEST) }).start({ wrap });
+    await waitFor("its own conversion to fail", () => last.lines.some((line) => line.includes("could not compact")), { nodes: [last] });
+    t.true(...compared(Number((await send(last.url, "DELETE", "/v1/kv?prefix=old:")).json.deleted), ">", 0));
+    const { keys, hash } = await last.client.status();
+    await last.end("SIGKILL");
 
     await rm(otherFile);
     await node.start({ wrap });
-    await waitFor("a conversion to succeed", () => node.lines.some((line) => line.includes("compacted the data file")), { nodes: [node] });
-    t.like(await node.client.status(), { keys: 9_000, hash, scrub: { waiting: 0 } });
-    t.is(await node.client.get("9/999"), 999);
+    t.like(await node.client.status(), { keys, hash });
+    t.like(await runCommand(scrub, [`--node=${node.url}`]), { exitCode: 0 });
+    t.is(node.lines.filter((line) => line.includes("converting the data file")).length, 2);
   },
 );
 
