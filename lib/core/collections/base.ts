@@ -127,27 +127,28 @@ export class JoinedSource implements MemberSource {
   *contests(): Iterable<Contest> {
     if (this.type !== "hash") return;
     const ofBase = contestedIds.get(this.#tag(), () => {
-      const ids = [...this.#entriesOfSmallerSide()].flatMap(([id, siblings]) => (siblings.length > 0 && this.#base.get(id) ? id : []));
-      const candidates = new Set([...ids, ...Array.from(this.#base.contests(), ([shown]) => shown!.id)]);
-      return [...candidates].filter((id) => this.#valuesOf(id).length > 1).sort();
+      const candidates = new Map(this.#entriesOfSmallerSide());
+      for (const [shown] of this.#base.contests()) candidates.set(shown!.id, this.#stored.siblingsOf(shown!.id));
+      return [...candidates].flatMap(([id, siblings]) => (this.#base.get(id) && this.#contestOf(id, siblings) ? id : [])).sort();
     });
     for (const id of ofBase) {
-      const values = this.#valuesOf(id);
+      const values = this.#contestOf(id, this.#stored.siblingsOf(id));
       // A hidden value may have expired since.
-      if (values.length > 1) yield values;
+      if (values !== undefined) yield values;
     }
     for (const values of this.#stored.contests()) if (this.#base.get(values[0]!.id) === undefined) yield values;
   }
 
   /** Of a member of the base. Without a mark, only a writer that began the collection anew is known not to have seen the base. */
-  #valuesOf(id: string): Contest {
-    const siblings = this.#stored.siblingsOf(id);
-    const added = this.#stored.valuesOf(id, siblings);
+  #contestOf(id: string, siblings: Siblings): Contest | undefined {
     const found = siblings.filter(isRemovalMark);
-    const overwriting = found.length > 0 || this.#wasCreated() ? found : siblings;
+    const overwriting = found.length > 0 || siblings.length === 0 || this.#wasCreated() ? found : siblings;
     const unseen = this.#base.valuesOf(id).filter((old) => !this.#isReplaced(old, overwriting));
-    if (this.#leftOfBase(id, siblings) !== undefined) return distinctValues(this.type, [...unseen, ...added]);
-    return added.length === 0 ? [] : distinctValues(this.type, [...added, ...unseen]);
+    if (unseen.length + siblings.length - found.length < 2) return undefined;
+    const added = this.#stored.valuesOf(id, siblings);
+    const isBaseShown = this.#leftOfBase(id, siblings) !== undefined;
+    const values = distinctValues(this.type, isBaseShown ? [...unseen, ...added] : [...added, ...unseen]);
+    return values.length > 1 && (isBaseShown || added.length > 0) ? values : undefined;
   }
 
   walk(span: Span): Iterable<Held> {

@@ -185,8 +185,8 @@ function countedIn(text = "{}"): number {
   return (JSON.parse(text) as { readonly [COUNTED]?: number })[COUNTED] ?? 0;
 }
 
-/** The two shares that hold the value of a reset. The first is its timestamp. */
-const RESET_SHARES = ["0000000000000000", "0000000000000001"];
+/** The shares that add up to the value of a reset: its timestamp, a balance, and a record of each writer's last reset. */
+const RESET_SHARE = /^0{15}[01]$|:4999999999$/;
 
 /** The newest version of each share, plus the latest reset. */
 function countOf(alive: readonly Sibling[]): string | undefined {
@@ -200,13 +200,13 @@ function countOf(alive: readonly Sibling[]): string | undefined {
         .matchAll(/"([0-9a-f:]+)":\[(\d+),(-?\d+)\]/g),
     ];
     const shares = new Map(found.map(([, name, counter, sum]) => [name!, [Number(counter), BigInt(sum!)] as const]));
-    const [at = -1n, rest = 1n] = RESET_SHARES.map((name) => shares.get(name)?.[1]);
-    if (at > resetAt || (at === resetAt && at + rest > reset)) {
+    const at = shares.get("0".repeat(16))?.[1] ?? -1n;
+    const total = [...shares].reduce((sum, [name, [, part]]) => (RESET_SHARE.test(name) ? sum + part : sum), 0n);
+    if (at > resetAt || (at === resetAt && total > reset)) {
       resetAt = at;
-      reset = at + rest;
+      reset = total;
     }
-    for (const [name, share] of shares)
-      if (!RESET_SHARES.includes(name) && share[0] > (latest.get(name)?.[0] ?? 0)) latest.set(name, share);
+    for (const [name, share] of shares) if (!RESET_SHARE.test(name) && share[0] > (latest.get(name)?.[0] ?? 0)) latest.set(name, share);
   }
   return alive.length === 0 ? undefined : String([...latest.values()].reduce((sum, [, part]) => sum + part, reset));
 }
