@@ -57,16 +57,7 @@ const ROLES = [
 
 const VOTES = [
   ...["isolate-of-primary", "isolate-of-follower", "firewall-of-primary", "firewall-of-follower", "lose-disk-of-primary", "handover"],
-  ...[
-    "primary-resigned",
-    "voter-admitted",
-    "voter-suspended",
-    "voters-changed",
-    "voters-replaced",
-    "converted",
-    "upgraded",
-    "machine-replaced",
-  ],
+  ...["primary-resigned", "voter-admitted", "voter-suspended", "voters-changed", "voters-replaced", "converted", "machine-replaced"],
   ...["unknown-outcome", "cut-off", "majority-served"],
 ] as const;
 

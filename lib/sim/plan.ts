@@ -4,6 +4,8 @@
  *
  * Because it is data, the shrinker can remove elements and run the rest again, and a person can read it.
  */
+import { COLLECTION_KEY_BYTES_MAX } from "../core/data/reserved-keys.ts";
+
 export interface Plan {
   readonly seed: number;
   readonly nodes: readonly PlannedNode[];
@@ -79,8 +81,6 @@ export interface PlannedPrimary {
   readonly pushEntriesMax?: number;
   /** With voters: the limits of all disks and stores, which last through the end of the faults. */
   readonly limits?: VoterLimits;
-  /** A voter that starts before this time behaves like version 0.6.0. */
-  readonly olderUntilMs?: number;
   /** The `--voters` of each node that starts from that time on. Sorted by time. */
   readonly voters?: readonly { readonly names: readonly string[]; readonly fromMs: number }[];
 }
@@ -310,10 +310,17 @@ export function formatFault(fault: PlannedFault): string {
   return `${(atMs / 1000).toFixed(3)} ${kind} ${fields.join(" ")}`;
 }
 
+/** Under so long a key, a hash or set is one value, which merges by its parts. checks/collections.ts covers those with member entries. */
+export const LONG_ENDING = "-".repeat(COLLECTION_KEY_BYTES_MAX);
+
+export function withShortKeys(text: string): string {
+  return text.replaceAll(LONG_ENDING, "…");
+}
+
 export function formatOperation(operation: PlannedOperation): string {
   const parts = operation.parts.slice(0, 4).map(({ kind, key, token, ttlMs, rewrite, demand }) => {
     const how = `${rewrite ? " rewrite" : ""}${demand === "none" ? "" : ` if ${demand}`}${token === "none" ? "" : ` token ${token}`}${ttlMs > 0 ? ` ttl ${ttlMs} ms` : ""}`;
-    return `${kind} ${key}${how}`;
+    return `${kind} ${withShortKeys(key)}${how}`;
   });
   const more = operation.parts.length > 4 ? ` and ${operation.parts.length - 4} more` : "";
   const copies = operation.copies > 1 ? ` on ${operation.copies} nodes` : "";

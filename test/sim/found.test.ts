@@ -127,7 +127,7 @@ longTest("a voter that has lost the name of its history asks for the operator, a
     { kind: "restart", atMs: 20_000, node: "n3", downMs: 5_000, disk: "kept" },
     { kind: "flip-bits", atMs: 20_500, node: "n3", records: [HISTORY, POINT], scrubAfterMs: 1 },
   ] as const;
-  const primary = { ...plan.primary!, olderUntilMs: 0 };
+  const primary = { ...plan.primary!, voters: [{ ...plan.primary!.voters![0]!, fromMs: 0 }] };
   const { failure, transcript } = await simulate({ ...plan, primary, faults }, { transcript: true });
   t.is(failure, undefined);
   t.true(...someOf(transcript, (line) => /n3 reports refused .* holds writes from outside/.test(line)));

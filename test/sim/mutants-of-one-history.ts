@@ -11,7 +11,6 @@ const QUORUM = "lib/cluster/primary/voters/with-quorum.ts";
 const ANNOUNCER = "lib/cluster/primary/announcer.ts";
 const HISTORY = "lib/core/history/history.ts";
 const START = "lib/cluster/primary/voters/conversion.ts";
-const OLDER = "lib/cluster/replica/older-peers.ts";
 const SWEEP = "lib/cluster/replica/background-work.ts";
 const DERIVED = "lib/core/collections/derived.ts";
 const WRITER = "lib/core/collections/writer.ts";
@@ -94,7 +93,6 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ],
   ["a follower goes on with a deletion", "the-next-primary-finishes-a-deletion", SWEEP, " || this.#store.history?.isLeading === false", ""],
   ["it begins without a member", "a-conversion-waits-for-a-member", START, "this.#awaitsMember(peers, nowMs) ||", ""],
-  ["0.6.0 gets data", "an-upgrade-merges-first", OLDER, "this.#own = own;", "this.#own = () => ({ ...own(), keepsHistory: undefined });"],
   ["a survivor of a restore is rewound", "a-survivor-of-a-restore-is-kept", REWIND, "lineage.id !== history", "false"],
   ["any term confirms a request", "a-request-outlasts-its-term", GATE, "depositions !== this.depositions", "false"],
   ["a handover counts as a deposition", "a-request-outlasts-its-term", ELECTION, '?.end === "deposed") this.dep', "?.end) this.dep"],

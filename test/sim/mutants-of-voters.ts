@@ -61,9 +61,9 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   [
     "a member without voters sends its data",
     "a-member-without-voters-gets-no-say",
-    "../replica/older-peers",
-    "this.#own = own;",
-    "this.#own = () => undefined;",
+    "../replica/voter-gate",
+    "own?.needsVoters === true",
+    "false",
   ],
   ["a primary never resigns", "a-primary-with-one-of-five-resigns", "election", "state.whyUnsupported(nowMs)", "undefined"],
   [

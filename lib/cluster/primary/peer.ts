@@ -41,10 +41,8 @@ export class ElectionPeer {
   voter: VoterState | undefined;
   /** Also from that message. Only with one history. */
   point: Point | undefined;
-  /** Also from that message. Versions before 0.8.0 do not send it. */
+  /** Also from that message. */
   copy: CopyReport | undefined;
-  /** It runs with voters, and a later version than 0.6.0. */
-  knowsHistory = false;
   /** Its address refuses connections, so its process has ended. */
   isRefusing = false;
   /** When this node last sent it a heartbeat or a ping. */
@@ -161,7 +159,6 @@ export class ElectionPeer {
     this.voter = extras?.voter;
     this.point = extras?.point;
     this.copy = extras?.copy;
-    this.knowsHistory = extras?.hasOneHistory !== undefined;
     this.#summary = summary;
   }
 

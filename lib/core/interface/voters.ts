@@ -88,7 +88,7 @@ export interface VotersStatus {
   readonly needed: number;
   /** How many more voters may fail without a pause for a catch-up, or a lack of space. Negative if fewer than a majority count. */
   readonly spare: number;
-  /** Whether a write that no majority has confirmed is discarded. Otherwise it may merge late, as long as a member runs 0.6.0. */
+  /** Whether a write that no majority has confirmed is discarded. Otherwise it may merge late, during a conversion. */
   readonly hasOneHistory: boolean;
   /** How many such writes this node has discarded since it started. */
   readonly discardedWrites: number;

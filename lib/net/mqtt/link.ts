@@ -27,7 +27,7 @@ import { openReceivedVersions } from "./bridge/received-file.ts";
 import { Bridge, type BridgeDeps } from "./bridge/bridge.ts";
 import { PendingKeys } from "./bridge/pending-keys.ts";
 import { loadClient, type ConnectMqtt } from "./packages.ts";
-import { createBrokerPeers, type ServedNode } from "./peers.ts";
+import { createBrokerPeers, type BrokerPeersDeps, type ServedNode } from "./peers.ts";
 import { addressOf, type BrokerNode } from "./presence.ts";
 
 /** Prepared before the node starts. */
@@ -50,6 +50,7 @@ export interface BrokerLinkDeps {
   /** Ids are in their internal format: eight characters, one per byte. */
   readonly self: { readonly id: string; readonly instance: string; readonly name: string };
   readonly node: ServedNode;
+  readonly gate: BrokerPeersDeps["gate"];
   readonly kv: Pick<Kv, "watch" | "write" | "list" | "get" | "siblings">;
   readonly confirmed: BridgeDeps["confirmed"];
   /** While this is true, changes wait, because this node's copy may show writes that will be discarded. */
@@ -135,7 +136,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
     else setTimeout(() => discover(ticks - 1, upSinceMs), DISCOVERY_TICK_MS).unref();
   };
   const peers = createBrokerPeers({
-    ...{ node, keys: deps.keys, timeoutMs, onRefused, prefix: broker.prefix, self: identity },
+    ...{ node, gate: deps.gate, keys: deps.keys, timeoutMs, onRefused, prefix: broker.prefix, self: identity },
     silenceMs: Math.max(timeoutMs, 3 * pingEveryMs),
     connection: () => own,
     address: () => addressOf(identity()),

@@ -22,7 +22,6 @@ export interface ServedNode {
   /** Why the node has stopped; undefined while it runs. */
   readonly stopped: Error | undefined;
   readonly backlog: { readonly isFull: boolean };
-  receive(from: string, message: Message, reply?: (message: Message | undefined) => void): void;
   unreachable(to: string, why: string): void;
   moving(to: string, exchange: number, isResponding: boolean): void;
   /** A node was discovered at the broker. Ids are in their internal format: eight characters, one per byte. */
@@ -31,6 +30,8 @@ export interface ServedNode {
 
 export interface BrokerPeersDeps extends Pick<ExchangesDeps, "keys" | "timeoutMs" | "onRefused">, Pick<PresenceDeps, "self" | "silenceMs"> {
   readonly node: ServedNode;
+  /** Passes messages on to the node. */
+  readonly gate: { receive(from: string, message: Message, reply?: (message: Message | undefined) => void): void };
   readonly connection: () => Connection;
   /** The topic prefix. */
   readonly prefix: string;
@@ -58,7 +59,7 @@ const defer = setImmediate;
 const NO_BODY = new Uint8Array(0);
 
 export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
-  const { node, connection, prefix } = deps;
+  const { node, gate, connection, prefix } = deps;
   const nodesTopic = `${prefix}concord/nodes`;
   const inboxOf = (instance: string): string => `${prefix}concord/to/${instance}`;
   const budget = new FrameBudget();
@@ -98,7 +99,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
       const reply = await budget.hold(
         message,
         frame.length,
-        () => new Promise<Message | undefined>((resolve) => node.receive(from, message, resolve)),
+        () => new Promise<Message | undefined>((resolve) => gate.receive(from, message, resolve)),
       );
       return reply === undefined ? { status: 204, body: NO_BODY } : { status: 200, body: await encoded(reply) };
     } catch (error) {
@@ -126,7 +127,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
       return node.unreachable(to, `it responded with ${response.status}: ${Buffer.from(response.body).toString("utf8", 0, 200)}`);
     const decoded = await runDeferred(decodeSteps(response.body), defer);
     if (!decoded.ok) return node.unreachable(to, `its response is invalid: ${decoded.problem}`);
-    if (decoded.message.kind === rowOf(message.kind).answer) node.receive(to, withSenderAddress(to, decoded.message));
+    if (decoded.message.kind === rowOf(message.kind).answer) gate.receive(to, withSenderAddress(to, decoded.message));
   };
 
   return {
@@ -166,7 +167,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
 }
 
 function encoded(message: Message): Promise<Uint8Array> {
-  return runDeferred(encodeSteps({ ...message, extras: message.extras ?? {} }), defer);
+  return runDeferred(encodeSteps(message), defer);
 }
 
 /**

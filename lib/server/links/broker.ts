@@ -7,7 +7,7 @@ import { VALUE_BYTES_MAX } from "../../cluster/config.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { NodeOptions } from "../options.ts";
 
-type Passed = "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs" | "confirmed" | "isFilling";
+type Passed = "log" | "node" | "gate" | "kv" | "storage" | "pingEveryMs" | "timeoutMs" | "confirmed" | "isFilling";
 
 export interface BrokerParts extends Pick<BrokerLinkDeps, Passed> {
   readonly broker: BrokerAccess;

@@ -3,9 +3,10 @@ import type { Node } from "../../cluster/node/node.ts";
 import { ReversePolling } from "../../cluster/node/reverse-poll.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import type { MemberView } from "../../core/interface/status.ts";
-import type { Clock } from "../../core/ports.ts";
+import type { Clock, Log } from "../../core/ports.ts";
 import { createHttpTransport, type HttpTransport, type HttpTransportOptions } from "../../net/transport/http.ts";
 import { createHttpReversePoll } from "../../net/transport/reverse-poll.ts";
+import { ReleaseGate } from "./release-gate.ts";
 
 /** The kinds of link that a node does without. */
 export interface LinkLimits {
@@ -18,6 +19,8 @@ export interface LinkLimits {
 export interface HttpLinks {
   readonly http: HttpTransport;
   readonly reversePolling: ReversePolling;
+  /** All messages of peers reach the node through it, also those from a broker. */
+  readonly releaseGate: ReleaseGate;
   readonly limits: LinkLimits;
   /** Which side opens the connection, if only one can. `peer` is the member's address on this node. */
   readonly sideOf: (peer: string) => MemberView["connects"];
@@ -25,9 +28,10 @@ export interface HttpLinks {
   close(): Promise<void>;
 }
 
-export function createHttpLinks(node: Node, clock: Clock, options: HttpTransportOptions, limits: LinkLimits = {}): HttpLinks {
+export function createHttpLinks(node: Node, clock: Clock, log: Log, options: HttpTransportOptions, limits: LinkLimits = {}): HttpLinks {
   const { membership, self } = node.replica;
   const http = createHttpTransport({ ...options, id: () => formatIncarnation(self.id) });
+  const releaseGate = new ReleaseGate(node, http, log);
   const reversePolling = new ReversePolling({
     address: options.address,
     transport: http,
@@ -35,7 +39,7 @@ export function createHttpLinks(node: Node, clock: Clock, options: HttpTransport
     pingEveryMs: options.pingEveryMs,
     timeoutMs: options.timeoutMs,
     neverPolls: limits.neverPolls === true,
-    node,
+    node: { receive: releaseGate.receive.bind(releaseGate), unreachable: node.unreachable.bind(node), moving: node.moving.bind(node) },
     membership,
     clock,
     later: (afterMs, run) => {
@@ -45,6 +49,7 @@ export function createHttpLinks(node: Node, clock: Clock, options: HttpTransport
   return {
     http,
     reversePolling,
+    releaseGate,
     limits,
     sideOf: (peer) => reversePolling.sideOf(membership.find(peer)?.route ?? peer),
     request: (to, request) => http.request(to, request),

@@ -15,7 +15,7 @@ import type { Sibling } from "../../core/data/entry.ts";
 import { Policies, type PartsPolicy } from "../../core/policy/names.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
 import type { Coverage } from "../coverage.ts";
-import type { PlannedPart } from "../plan.ts";
+import { LONG_ENDING, type PlannedPart } from "../plan.ts";
 import type { Ledger, WriteRecord } from "./ledger.ts";
 import type { Events } from "../events.ts";
 import type { Shares } from "../shares.ts";
@@ -25,15 +25,17 @@ export const SIM_POLICIES = new Policies([
   { prefix: "set/a", policy: "union" },
 ]);
 
-/** The other sets have no configured policy; each write requests `union` itself. */
+/** These sets have no configured policy; each write requests `union` itself. */
+const [SET, EXPIRING_SET] = [`set/b${LONG_ENDING}`, `set/${LONG_ENDING}expiring`];
+
 export function partsOf(key: string): PartsPolicy | undefined {
-  return key.startsWith("set/") && key !== "set/a" ? "union" : undefined;
+  return key === SET || key === EXPIRING_SET ? "union" : undefined;
 }
 
-export const MERGING_KEYS = ["count/a", "count/a", "count/b", "set/a", "set/a", "set/b", "count/expiring", "set/expiring"] as const;
+export const MERGING_KEYS = ["count/a", "count/a", "count/b", "set/a", "set/a", SET, "count/expiring", EXPIRING_SET] as const;
 
 /** Replaces a counter in some seeds: an object with one property that is incremented. */
-export const COUNTED_OBJECT = "object/a";
+export const COUNTED_OBJECT = `object/a${LONG_ENDING}`;
 const COUNTED = "n";
 
 /** A counter that is both set and incremented. */

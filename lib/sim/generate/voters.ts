@@ -41,7 +41,7 @@ export function generateVotersPlan(seed: number, limits: Limits, generateBase: (
   // As in the other modes, wrong addresses happen only on request.
   const faults = limits.faults ?? (seed % 4 === 1 ? [] : VOTER_FAULT_NAMES.filter((name) => name !== "wrong-address"));
   const isFree = faults.length > 0 && limits.nodes === undefined;
-  const kind = isFree ? prng.pick(["plain", "plain", "upgraded", "follower", "replaced", "converted", "changed"] as const) : "plain";
+  const kind = isFree ? prng.pick(["plain", "plain", "converted", "follower", "replaced", "converted", "changed"] as const) : "plain";
   const count = limits.nodes ?? (kind === "changed" ? 5 : prng.pick([3, 3, 5]));
   const base = generateBase({ ...limits, faults, nodes: kind === "follower" || kind === "replaced" ? count + 1 : count });
   const names = base.nodes.slice(0, count).map(({ name }) => name);
@@ -49,7 +49,7 @@ export function generateVotersPlan(seed: number, limits: Limits, generateBase: (
   const failures = Array.from({ length: faults.length === 0 ? 1 : 3 }, () => generateFailuresOf(WAYS, prng, base.endMs, failoverMs)).flat();
   const others = base.faults.flatMap((fault) => (fault.kind === "failure" ? [] : refusingAtTimes(fault, prng)));
   // Without one history, a cut push confirms half a transaction.
-  const pushEntriesMax = kind === "upgraded" || kind === "converted" ? 8_192 : prng.fork("pushes").pick([2, 3, 5, 8, 8_192]);
+  const pushEntriesMax = kind === "converted" ? 8_192 : prng.fork("pushes").pick([2, 3, 5, 8, 8_192]);
   const storage = isFree ? storageFaultsOf(prng.fork("storage"), base) : { faults: [], limits: {} };
   const primary = { ...base.primary!, pushEntriesMax, limits: storage.limits, voters: [{ names, fromMs: 0 }] };
   const plan = { ...base, faults: [...others, ...failures, ...storage.faults], primary };
@@ -89,8 +89,8 @@ function withReplacement(plan: Plan, prng: Prng): Plan {
   return { ...plan, nodes, faults: [...plan.faults, cut([old], atMs, backMs), cut(side, backMs, Math.min(plan.endMs, backMs + 15_000))] };
 }
 
-/** A rolling restart upgrades the nodes, or gives them their first list or a list of another size. */
-function withChange(plan: Plan, prng: Prng, kind: "upgraded" | "converted" | "changed"): Plan {
+/** A rolling restart gives the nodes their first list, or a list of another size. */
+function withChange(plan: Plan, prng: Prng, kind: "converted" | "changed"): Plan {
   const all = plan.nodes.map(({ name }) => name);
   const [before, after] = kind === "changed" && prng.chance(0.5) ? [all, all.slice(0, 3)] : [all.slice(0, 3), all];
   const fromMs = prng.between(5_000, plan.endMs / 3);
@@ -103,6 +103,5 @@ function withChange(plan: Plan, prng: Prng, kind: "upgraded" | "converted" | "ch
     disk: "kept",
   }));
   const voters = [...(kind === "changed" ? [{ names: before, fromMs: 0 }] : []), { names: after, fromMs }];
-  const change = kind === "upgraded" ? { olderUntilMs: fromMs } : { voters };
-  return { ...plan, faults: [...plan.faults, ...restarts], primary: { ...plan.primary!, ...change } };
+  return { ...plan, faults: [...plan.faults, ...restarts], primary: { ...plan.primary!, voters } };
 }

@@ -49,8 +49,7 @@ export class WholeStates {
 
   /** A new cluster has its guarantees from the start. */
   get excuse(): Excuse | undefined {
-    const { voters, olderUntilMs } = this.#world.plan.primary!;
-    const isNew = voters![0]!.fromMs === 0 && olderUntilMs === undefined;
+    const isNew = this.#world.plan.primary!.voters![0]!.fromMs === 0;
     return isNew || this.isFounded ? undefined : "history-pending";
   }
 
@@ -86,9 +85,8 @@ export class WholeStates {
   onAdmitted(name: string): void {
     this.#full.delete(name);
     const counting = [...this.#machines.values()].filter(({ voterRecord: one }) => one?.admittedAs !== undefined && one.list.hasOneHistory);
-    const { voters, olderUntilMs } = this.#world.plan.primary!;
+    const { voters } = this.#world.plan.primary!;
     this.isFounded ||= 2 * counting.length > voters![0]!.names.length;
-    if (this.isFounded && olderUntilMs !== undefined) this.#world.coverage.count("upgraded");
   }
 
   /** The election learns of a loss with its next decision. */

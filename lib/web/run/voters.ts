@@ -49,7 +49,7 @@ export function voterFindings(cluster: Cluster, report: PrimaryReport): Finding[
   return [...(stopped.length > 0 ? stopped : cutOffNodes(cluster)), ...strangers(report), ...ofList, ...pendingLists(cluster, report)];
 }
 
-export const NO_HISTORY_YET = "One history begins when all members run 0.7.0 or later with --voters, and hold the same data.";
+export const NO_HISTORY_YET = "One history begins when all members run with --voters, and hold the same data.";
 
 function lateMerges({ hasOneHistory }: VotersReport): Finding[] {
   const text = `${NO_HISTORY_YET} This is expected during a rolling restart.`;

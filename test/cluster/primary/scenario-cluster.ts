@@ -13,7 +13,6 @@ import { restoreMark } from "../../../lib/core/history/lineage.ts";
 import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { Events } from "../../../lib/sim/events.ts";
-import { withoutHistory } from "../../../lib/sim/primary/version-0-6.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createRandom, START_MS } from "../../support/deterministic.ts";
 import { openTestStore } from "../../support/stores.ts";
@@ -25,8 +24,6 @@ export interface Machine {
   voters: readonly string[] | undefined;
   clockAheadMs: number;
   failoverMs: number;
-  /** It behaves like 0.6.0. */
-  isOlder?: boolean;
   /** Lowers the entries of a push, and of a step. */
   limits?: { readonly pushEntriesMax: number; readonly stepEntriesMax: number };
   storage: MemoryStorage;
@@ -136,8 +133,7 @@ export class ScenarioCluster {
       if (cut !== undefined || receiver === undefined) return;
       this.#observer.onMessage(from, to, frame.message);
       const carried = this.#observer.carry?.(from, to, message) ?? frame.message;
-      const hasOlder = [from, to].some((address) => this.machine(address).isOlder === true);
-      receiver.node.receive(from, hasOlder ? withoutHistory(carried) : carried, (reply) => reply && this.#send(to, from, reply, false));
+      receiver.node.receive(from, carried, (reply) => reply && this.#send(to, from, reply, false));
     });
   }
 }

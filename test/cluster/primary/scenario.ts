@@ -172,7 +172,6 @@ class Player {
     machine.voters = flags.get("voters")?.split(",") ?? machine.voters;
     machine.name = flags.get("id") ?? machine.name;
     if (flags.has("failover")) machine.failoverMs = 1_000 * Number(flags.get("failover"));
-    if (flags.has("version")) machine.isOlder = flags.get("version") === "0.6.0";
     if (flags.has("limit")) machine.limits = { pushEntriesMax: Number(flags.get("limit")), stepEntriesMax: Number(flags.get("limit")) };
     machine.clockAheadMs = 1_000 * Number(flags.get("clock") ?? 0);
     return this.#cluster.start(machine);

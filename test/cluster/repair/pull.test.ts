@@ -233,22 +233,6 @@ test("a malformed entry aborts the session: earlier entries stay, and the contex
   t.false(...related(a.context, "covers", b.context));
 });
 
-test("without evidence, a repair that would drop too many values stops before dropping any", async (t) => {
-  const [a, b] = await createPair(FORGETFUL);
-  fill(b, "k", 10);
-  pullToEnd(a, b);
-  for (let n = 0; n < 6; n++) b.remove(`k${n}`, undefined, NOW);
-  // The peer knows that something was deleted, but not which keys.
-  a.joinContext(b.context);
-  a.removals.limit({ dropShareMax: 0.5, dropsAllowed: 5 });
-  const before = stateOf(a);
-  t.is(pullToEnd(a, b), "too-many-drops");
-  t.deepEqual(stateOf(a), before);
-  a.removals.limit({ dropShareMax: 0.5, dropsAllowed: 6 });
-  t.is(pullToEnd(a, b), "joined");
-  t.is(a.count, 4);
-});
-
 test("many drops are applied in slices while writes continue", async (t) => {
   const [a, b] = await createPair(FORGETFUL);
   fill(b, "k", 1200);

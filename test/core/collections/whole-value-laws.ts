@@ -1,4 +1,4 @@
-/** Laws for a hash that some nodes write as a whole value, as they do before all peers have answered, and others member by member. */
+/** Laws for a hash that some nodes write as a whole value, as earlier releases did, and others member by member. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { CommandNodes } from "./command-nodes.ts";

@@ -147,6 +147,14 @@ test("changes that the base protocol cannot express are skipped, with one warnin
   t.is(node.lines.filter((line) => line.includes("does not support deletions")).length, 1);
 });
 
+test("streams, consumer groups and binary keys work beside it", async (t) => {
+  const foreign = await startForeignNode(t);
+  const node = await startTestNode(t, { peers: [foreign.url] });
+  await until("the peer is up", () => node.lines.includes(`Peer ${foreign.url} is up`), [node]);
+  const replies = [await node.command("XADD s 1 f v"), await node.command("XGROUP CREATE s g 0"), await node.command('SET "\\xff" 1')];
+  t.deepEqual(replies, ['"1-0"', "OK", "OK"]);
+});
+
 test("a proxy's 502 is blamed neither on another cluster nor on the peer", async (t) => {
   const server = createServer((_incoming, outgoing) => outgoing.writeHead(502).end("<html>Bad Gateway</html>"));
   const url = `http://localhost:${await serveDuring(t, server)}`;

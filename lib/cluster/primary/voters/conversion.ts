@@ -1,6 +1,5 @@
 /**
- * All that voters need before they keep one history: after a conversion from `--primary`, or an upgrade from 0.6.0. A release that
- * supports neither can delete this module.
+ * All that voters need before they keep one history: during a conversion from `--primary`, or on folders that have no history yet.
  *
  * Until then the copies merge, as they do without voters, and every candidate repairs from a quorum before it serves.
  */
@@ -21,7 +20,7 @@ export const WAY_BEFORE_HISTORY: WayToWin = "by-merging";
 /** After an attempt in which the members differed, the next one waits for this many failover times. */
 const RETRY_FACTOR = 5;
 
-/** A member that has stopped gets this many failover times to return with a new version or new flags. */
+/** A member that has stopped gets this many failover times to return with new flags. */
 const RESTART_FACTOR = 20;
 
 type Attempt = { readonly is: "waiting"; readonly untilMs: number } | { readonly is: "holding"; readonly sinceMs: number };
@@ -43,7 +42,7 @@ export class HistoryStart {
   readonly #parts: Parts;
   readonly #failoverMs: number;
   #attempt: Attempt;
-  /** When a member that cannot keep a history last answered. */
+  /** When a member without voters last answered. */
   #unfitMs: number;
 
   constructor(parts: Parts, nowMs: number) {
@@ -68,7 +67,7 @@ export class HistoryStart {
 
   #nextStep(peers: readonly ElectionPeer[], nowMs: number): StartStep {
     const { leader, copy } = this.#parts;
-    const members = peers.filter((peer) => peer.knowsHistory && peer.isReached(nowMs));
+    const members = peers.filter((peer) => peer.voter !== undefined && peer.isReached(nowMs));
     if (this.#attempt.is === "waiting" && nowMs < this.#attempt.untilMs) return "not-now";
     if (this.#awaitsMember(peers, nowMs) || members.some((peer) => leader.confirmedBy(peer, nowMs) < 0)) return this.#waitUntil(nowMs);
     if (this.#attempt.is === "waiting") this.#attempt = { is: "holding", sinceMs: nowMs };
@@ -78,9 +77,9 @@ export class HistoryStart {
     return isOver ? this.#waitUntil(nowMs + RETRY_FACTOR * this.#failoverMs) : "holding";
   }
 
-  /** A member of 0.6.0 would get no more data, and the writes of one without voters could no longer be merged. */
+  /** Afterwards, the writes of a member without voters could no longer be merged. */
   #awaitsMember(peers: readonly ElectionPeer[], nowMs: number): boolean {
-    const unfit = peers.filter(({ member, knowsHistory }) => member.name !== "" && !knowsHistory);
+    const unfit = peers.filter(({ member, voter }) => member.name !== "" && voter === undefined);
     if (unfit.some(({ member }) => member.isUp || member.whyDown === LACKS_VOTERS)) this.#unfitMs = nowMs;
     return unfit.length > 0 && nowMs - this.#unfitMs < RESTART_FACTOR * this.#failoverMs;
   }

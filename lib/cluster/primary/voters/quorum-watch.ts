@@ -100,7 +100,6 @@ export class QuorumWatch {
     if (this.#primaryPoint === undefined || (peer?.lag ?? this.#lag).hasAllUntil(nowMs - options.failoverMs)) return undefined;
     const ofPrimary = election.followed === undefined ? announcer.writes : election.followed.copy?.writes;
     const ofVoter = peer === undefined ? announcer.writes : peer.copy?.writes;
-    // Version 0.7.0 gives no number.
     return ofPrimary === undefined || ofVoter === undefined ? 0 : Math.max(0, ofPrimary - ofVoter);
   }
 }

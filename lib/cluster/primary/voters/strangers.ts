@@ -21,7 +21,7 @@ export class Strangers {
     if (own.announced === undefined || history === undefined || state === undefined || areRelated(own.announced, history)) return false;
     // A single restored voter catches up with a cluster that serves without it.
     if (own.isRestored && state.role === "primary") return false;
-    // When version 0.7.0 wins a merge, it begins a new family. The repair then compares the contexts.
+    // A node keeps to the claim that it has accepted, also if the claimant's family has changed. The repair then compares the contexts.
     return !(isClaimant(state) && compareClaims(state.claim, this.#accepted()) === 0);
   }
 

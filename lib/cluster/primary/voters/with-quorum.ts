@@ -20,11 +20,11 @@ export class RulesWithQuorum implements ElectionRules {
     this.#parts = parts;
   }
 
-  /** Once a list is in effect, a node without one takes no part. Nor does 0.6.0 in a history, or a stranger. */
+  /** Once a list is in effect, a node without one takes no part. Nor does a stranger. */
   takesPart(peer: ElectionPeer): boolean {
     const { voters, strangers } = this.#parts;
     if (strangers.includes(peer)) return false;
-    return !voters.isInEffect || (peer.voter?.list !== undefined && (peer.knowsHistory || !voters.hasOneHistory));
+    return !voters.isInEffect || peer.voter?.list !== undefined;
   }
 
   whyIneligible(name: string): string | undefined {

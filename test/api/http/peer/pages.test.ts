@@ -3,6 +3,7 @@ import { request, type ClientRequest, type IncomingMessage } from "node:http";
 import test, { type ExecutionContext } from "ava";
 import { Context } from "../../../../lib/core/data/context.ts";
 import { encodeFrame } from "../../../../lib/core/wire/frame.ts";
+import { LEVEL } from "../../../../lib/core/wire/extras.ts";
 import { PAGES_WANTED } from "../../../../lib/core/wire/pages.ts";
 import { startTestNode, until, type TestNode } from "../../../support/nodes.ts";
 
@@ -23,7 +24,15 @@ interface OpenResponse {
 
 /** Requests a full repair and reads only the response headers. */
 function requestRepair(t: ExecutionContext, { url }: TestNode, headers: Record<string, string> = PAGES_WANTED): Promise<OpenResponse> {
-  const body = encodeFrame({ kind: "repair-request", exchange: 1, seen: new Context(), bytesMax: 1024 * 1024, count: 0, cells: 0 });
+  const body = encodeFrame({
+    kind: "repair-request",
+    exchange: 1,
+    seen: new Context(),
+    bytesMax: 1024 * 1024,
+    count: 0,
+    cells: 0,
+    extras: { level: LEVEL },
+  });
   const { hostname, port } = new URL(url);
   return new Promise((resolve, reject) => {
     const all = { ...headers, "content-type": "application/octet-stream", "content-length": String(body.length) };
