@@ -64,6 +64,7 @@ test("of merged edits and one contested field, only that is listed, counted and 
   for (const key of ["stock", "sold", "visitors", "union/tags", "max/price", "fields/shop"])
     t.is((await send(b.url, "GET", `/v1/kv/${key}?siblings`)).status, 200, key);
 
+  t.regex((await send(a.url, "GET", "/v1/why/order")).json.because, /several values is shown for "address"/);
   const watch = b.store.watch({ prefix: "order", initial: true });
   t.like((await watch[Symbol.asyncIterator]().next()).value, { kind: "put", key: "order", siblings: 2 });
   watch.close();

@@ -86,7 +86,10 @@ export function explain(about: WhyAbout): KvWhy {
     .reverse()
     .map((removal) => ({ ...goneOf(removal), byWriter: removerOf(removal, gone, store) }));
   const rule = shown !== undefined && hidden.length > 0 ? becauseOfTypes(shown, hidden) : becauseOf(shown, siblings, showing.nowMs);
-  const because = rule + (members.some(({ isPartial }) => isPartial) ? "; only the first members are listed" : "");
+  const { names = [] } = shown?.contested ?? {};
+  const contested =
+    names.length === 0 ? "" : `; the latest of several values is shown for ${names.map((name) => JSON.stringify(name)).join(", ")}`;
+  const because = rule + contested + (members.some(({ isPartial }) => isPartial) ? "; only the first members are listed" : "");
   return { shown, because, writes: [...members.flatMap((some) => some.writes), ...writes], gone: goneLast };
 }
 
