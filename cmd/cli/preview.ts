@@ -16,7 +16,7 @@ export type PreviewQuery = Readonly<Record<string, string>>;
 /** Returns the exit code. */
 export async function printPreview(client: Client, query: PreviewQuery, isJson: boolean, stdout: Output): Promise<number> {
   const preview = await requestPreview(client, query);
-  if (preview === undefined) throw new Failure(EXIT.refused, "this node's version has no dry runs: choose an upgraded node with --node");
+  if (preview === undefined) throw new Failure(EXIT.refused, `the server at ${client.node} is not a Concord node`);
   stdout.write(isJson ? `${JSON.stringify(preview, undefined, 2)}\n` : renderPreview(preview, stdout));
   return preview.refusals.length + preview.warnings.length === 0 ? EXIT.done : EXIT.needsFix;
 }

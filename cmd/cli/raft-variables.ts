@@ -41,7 +41,7 @@ export async function startWithRaftVariables(given: ServeOptions, { env, flags, 
   const raftFolder = read("RAFT_DIR");
   if ((bind ?? target ?? raftFolder) === undefined) return { node: await start(given), options: given, warnings: [] };
   const wanted = flags.data === undefined && given.folder !== undefined ? (raftFolder ?? given.folder) : given.folder;
-  // Version 0.2.0 ignores RAFT_DIR, so its data is in the default folder.
+  // A node that first ran without RAFT_DIR has its data in the default folder.
   const folder = !isStore(wanted) && isStore(given.folder) ? given.folder : wanted;
   const warnings =
     folder === wanted ? [] : [`RAFT_DIR is ignored, because this node's data is in ${folder}: move that folder to ${wanted}`];

@@ -137,7 +137,6 @@ function namesText(label: string, names: readonly string[] = []): string {
     .join(", ")}${more}\n`;
 }
 
-/** Older nodes do not report `kept`. */
 function keptText({ peer, kept }: RepairReceipt): string {
   const values = counted(kept, "value");
   return `${peer} has seen ${values} that it no longer has, and cannot prove that they were deleted, so they were kept; --accept-removals removes them`;

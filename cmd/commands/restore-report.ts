@@ -12,12 +12,10 @@ const WORDS = { new: "restore", changed: "overwrite", kept: "skip", expired: "ex
 export function createRestoreReport(stdout: Output, { json, list, dryRun }: Readonly<Record<"json" | "list" | "dryRun", boolean>>) {
   const skipped: string[] = [];
   let hasBegun = false;
-  let named = 0;
   // The restore goes on after its reader has gone. cmd/main.ts reports any other error of the output.
   const print = (text: string): Promise<void> => writeAll(stdout, text).catch(() => undefined);
   return {
     async onKeys(outcome: KeyOutcome, keys: readonly string[]): Promise<void> {
-      if (outcome !== "expired") named += keys.length;
       if (outcome === "kept") skipped.push(...keys.slice(0, SKIPPED_SHOWN - skipped.length));
       if (keys.length === 0 || !(list || (json && outcome === "kept"))) return;
       if (!json) return print(keys.map((key) => `${WORDS[outcome]}\t${keyText(key)}\n`).join(""));
@@ -39,7 +37,6 @@ export function createRestoreReport(stdout: Output, { json, list, dryRun }: Read
         const more = kept > skipped.length ? ` and ${kept - skipped.length} more, which --json names` : "";
         notes.push(`skipped ${skipped.map(keyText).join(", ")}${more}`);
       }
-      if (named < added + changed + kept && (list || kept > 0)) notes.push("the node is too old to name the keys; upgrade it");
       if (kept > 0) notes.push("a skipped key may lack what it held before the deletion; --match=KEY --overwrite rolls one back");
       if (held === undefined) return notes;
       const databases = Object.entries(held).map(([database, count]) => `${counted(count, "key")} in database ${database}`);

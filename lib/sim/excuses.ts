@@ -25,7 +25,7 @@ export const EXCUSES = {
   // Primaries and voters
   "majority-lost": "Acknowledged writes can be lost, and unanswered ones can appear in part, if a majority of the voters lose their disks",
   "voter-damaged": "A damaged, replaced or full disk can count as lost until its voter has caught up.",
-  "history-pending": "After a conversion or an upgrade, the guarantees begin when `concord status` shows no pending list",
+  "history-pending": "After a conversion, the guarantees begin when `concord status` shows no pending list",
   "write-too-slow": "A write that no majority confirms within three times `--failover` can end the primary's term.",
   "unanswered-merges": "An old primary's unanswered write can still appear later, key by key.",
   "split-suspected": "After a crash during a failover, the nodes may report a split that did not happen.",

@@ -1,4 +1,4 @@
-/** The node's permanent id, stored in its data folder. Version 0.1.0 ignores the file, and its folders get one when they are opened. */
+/** The node's permanent id, stored in its data folder. A folder without the file gets one when it is opened. */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { incarnationIn, newIncarnation } from "../core/data/dot.ts";

@@ -1,7 +1,7 @@
 /**
  * `npm run release:record` (record.ts) records these files for each release, in a folder named after its commit:
  *
- *   program.br        the program in one file, so that it can run beside the current version. Only the last release needs one
+ *   program.br        the program in one file, so that it can run beside the current version. README.md says which are kept
  *   flags.json        its commands and flags (flags.ts)
  *   answers.json      its response to each kind of HTTP request (answers.ts)
  *   data.json         the data read from these two folders (data.ts):

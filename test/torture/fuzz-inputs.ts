@@ -1,5 +1,6 @@
 /** Generates HTTP input from a seed: valid requests, mutations of them, wrong framing, and well-formed but meaningless bodies. */
 import fc from "fast-check";
+import { LEVEL } from "../../lib/core/wire/extras.ts";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { anyMessage } from "../support/messages.ts";
@@ -223,7 +224,13 @@ const anyRequest: fc.Arbitrary<Buffer> = fc.oneof(
   fc
     .tuple(anyPathKey, fc.uint8Array({ maxLength: 50 }), fc.constantFrom("ttl=1", "ttl=-1", "w=1", "token=AAAA", "x=1", ""))
     .map(([key, body, query]) => request(`PUT /v1/kv/${encodeURIComponent(key)}?${query}`, Buffer.from(body), JSON_TYPE)),
-  anyMessage.map((message) => request("POST /peer", encodeFrame(message), "Content-Type: application/octet-stream")),
+  anyMessage.map((message) =>
+    request(
+      "POST /peer",
+      encodeFrame({ ...message, extras: { ...message.extras, level: LEVEL } }),
+      "Content-Type: application/octet-stream",
+    ),
+  ),
   fc.tuple(anyMessage, fc.nat(), fc.nat({ max: 255 })).map(([message, at, byte]) => {
     const frame = encodeFrame(message);
     frame[at % frame.length] = byte;

@@ -185,7 +185,6 @@ function withoutLostKeys(lines: ExportedLines): ExportedLines {
   return { bytes: Buffer.from(kept.map((line) => `${line}\n`).join("")), count: lines.count - (all.length - kept.length) };
 }
 
-/** Undefined if the node is too old to count. */
 async function countKeys(client: Client, prefix: string): Promise<number | undefined> {
   const { status, text } = await client.request("GET", `/v1/count?prefix=${encodeURIComponent(prefix)}`);
   return status === 200 ? (JSON.parse(text) as { readonly count: number }).count : undefined;

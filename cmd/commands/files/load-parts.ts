@@ -13,8 +13,7 @@ const INTERRUPTED =
 /** Why the node would refuse one of the parts; undefined if it would accept all. */
 export async function refusalOf(requests: ImportRequests, { lines }: Parts): Promise<string | undefined> {
   for (const line of lines) {
-    const { refused, ignored } = await requests.post(line, { dryRun: true, onlyNew: false });
-    if (ignored?.includes("continues") === true) return "the node is too old for a collection of this size; upgrade it";
+    const { refused } = await requests.post(line, { dryRun: true, onlyNew: false });
     if (refused[0] !== undefined) return refused[0].why;
   }
   return undefined;

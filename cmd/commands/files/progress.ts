@@ -68,7 +68,7 @@ function fitted(activity: string, parts: readonly string[], columns: number): st
   return lines.findLast((line) => line.length < columns) ?? parts[0]!.slice(0, columns - 1);
 }
 
-/** About how many records a pass over the node's data reads: each value also has one in the index. Undefined for an older node. */
+/** About how many records a pass over the node's data reads: each value also has one in the index. */
 export function recordsIn({ valuesHere, compaction }: Pick<NodeReport, "valuesHere" | "compaction">): number | undefined {
   // The file lacks the latest writes.
   return valuesHere && valuesHere + Math.max(valuesHere, compaction?.fileRecords ?? 0);

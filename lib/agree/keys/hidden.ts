@@ -81,7 +81,7 @@ function outsidersWarning(outsiders: readonly PeerState[], prefixes: readonly st
   const quoted = prefixes.map((prefix) => JSON.stringify(prefix)).join(", ");
   return (
     `Without --agree, ${names} can grant a lock that is held, and writes there under ${quoted} are hidden here. ` +
-    "Upgrade each such node and start it with --agree"
+    "Start each such node with --agree"
   );
 }
 

@@ -41,7 +41,7 @@ export async function runRemoteCommand({ url, token, ca }: RemoteNode, line: str
   } finally {
     socket.destroy();
   }
-  throw commandFailed(url, "it does not support the Redis protocol; it may be an older release or a proxy");
+  throw commandFailed(url, "it does not support the Redis protocol; it may be a proxy");
 }
 
 function commandFailed(url: string, why: string): ConcordError {

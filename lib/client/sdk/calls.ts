@@ -212,7 +212,7 @@ export function isMissing({ status, node, bytes }: Reply): boolean {
   if (status !== 404) return false;
   const text = new TextDecoder().decode(bytes);
   if (text.includes('"/docs#key-not-found"')) return true;
-  throw new ClientError("not-a-node", `the server at ${node} is not a Concord node, or runs an older version`, { status, node });
+  throw new ClientError("not-a-node", `the server at ${node} is not a Concord node`, { status, node });
 }
 
 function checkStale(reply: Reply, goneToken: string): ClientError | undefined {
@@ -235,8 +235,7 @@ function foundIn({ codec }: Nodes, { node, headers, bytes }: Reply): Found<unkno
 }
 
 /**
- * Restores the ETag that the node sent. A compressing proxy makes it weak (W/"…") or appends the encoding's name, and nodes running version
- * 0.1.0 never match such an ETag in a condition.
+ * Restores the ETag that the node sent. A compressing proxy makes it weak (W/"…") or appends the encoding's name.
  */
 function originalEtag(etag: string): string {
   const strong = etag.replace(/^W\//, "");

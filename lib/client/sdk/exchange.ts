@@ -76,7 +76,7 @@ function gateOf(transport: Transport, node: string): Gate {
 
 export interface Stream {
   readonly node: string;
-  /** Tells apart the processes behind one address. Undefined if it does not matter which of them answers, or if the node is older. */
+  /** Tells apart the processes behind one address. Undefined if it does not matter which of them answers. */
   readonly run?: string | undefined;
   readonly chunks: AsyncIterable<Uint8Array>;
   close(): void;

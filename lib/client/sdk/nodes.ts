@@ -202,7 +202,7 @@ const STATUS_TIMEOUT_MS = 3_000;
 
 /**
  * Returns the fraction of its known cluster that a node can reach, counting itself, or 0 if it is unreachable or not ready. Returns
- * `shareIfUnknown` if the node responds without a status, because the token lacks permission or the node is too old.
+ * `shareIfUnknown` if the node responds without a status, because the token lacks permission.
  */
 export async function reachableShare(nodes: Nodes, address: string, signal?: AbortSignal, shareIfUnknown = 1): Promise<number> {
   try {

@@ -115,7 +115,6 @@ function positionsText(positions: readonly number[]): string {
 }
 
 function policyError(merge: NodeState["merge"], key: string, needed: string): ClientError | undefined {
-  if (merge === undefined) return new ClientError("refused", "the node runs an older version that does not report its merge policies");
   const [rule] = merge.filter(({ prefix }) => key.startsWith(prefix)).sort((a, b) => b.prefix.length - a.prefix.length);
   const policy = rule?.policy ?? "latest";
   if (policy === needed) return undefined;

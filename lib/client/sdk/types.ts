@@ -209,7 +209,6 @@ export interface MirrorOptions extends WatchOptions {
 /** A value with its metadata, as returned by `read()`. */
 export interface Found<T> {
   readonly value: T;
-  /** Undefined if the node is too old to report it. */
   readonly type?: KeyType | undefined;
   readonly contentType: string;
   /** Pass it as `ifMatch` for a conditional write. */
@@ -387,8 +386,8 @@ export interface NodeState {
   readonly peers: readonly PeerState[];
   /** Problems that need an operator's decision or action. */
   readonly attention: readonly string[];
-  /** Merge policies by key prefix; the longest matching prefix wins. Undefined if the node is too old to report them. */
-  readonly merge: readonly { readonly prefix: string; readonly policy: string }[] | undefined;
+  /** Merge policies by key prefix; the longest matching prefix wins. */
+  readonly merge: readonly { readonly prefix: string; readonly policy: string }[];
 }
 
 export interface PeerState {

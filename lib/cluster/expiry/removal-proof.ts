@@ -51,7 +51,7 @@ interface Round {
 
 export class RemovalProof {
   readonly #deps: RemovalProofDeps;
-  /** The ids of the peers that are up, and have failed to answer or are too old to. */
+  /** The ids of the peers that are up, and have failed to answer. */
   readonly #silent = new Set<string>();
   #round: Round = { pending: new Map(), deadlineMs: 0, told: new Map(), unseen: new Set() };
 
@@ -94,7 +94,6 @@ export class RemovalProof {
     const pending = new Map(asked.map((holder) => [holder.member!.address, { ...holder, exchange: nextExchange() }]));
     const removalQuestion = new Map(asked.length === 0 ? [] : keys.map((key) => [key, hashOf(store, key)]));
     this.#round = { pending, deadlineMs: monotonicMs + timeoutMs, told: new Map(), unseen: new Set() };
-    // An older node ignores the question, and reads this key, which is never written.
     const request = { kind: "read-request", key: NO_KEY, held: [], extras: { removalQuestion } } as const;
     return Array.from(pending, ([to, { exchange }]) => ({ type: "send", to, message: { ...request, exchange } }));
   }

@@ -33,7 +33,7 @@ const CONCURRENCY = 64;
 /** About 20 MB of typical keys. One that is forgotten is only fetched again. */
 const REMEMBERED_KEYS_MAX = 200_000;
 
-/** A peer with a smaller share of the values of the fullest one may be stale, or an older node that is being filled too. */
+/** A peer with a smaller share of the values of the fullest one may be stale. */
 const SOURCE_SHARE_MIN = 0.9;
 
 export class KeyFetcher implements FirstCopy {
@@ -112,7 +112,7 @@ export class KeyFetcher implements FirstCopy {
     const sources = this.#sources();
     for (const { address } of sources)
       if (await fetchWhole(this.#deps.node, address, checkKey(key), () => this.isIncomplete)) return this.#settle(key);
-    // An older peer sends members only in a repair.
+    // Every source has failed, so the key must come with the repair.
     if (sources.length > 0 && this.isIncomplete && !this.#settleIfHeld(key)) await this.#wait();
   }
 

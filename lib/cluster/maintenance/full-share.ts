@@ -132,7 +132,7 @@ export class FullShare implements Share {
     if (sameSummary(member.summary, placement.summary())) this.#onCopied(member, member.fillState?.isFilled);
   }
 
-  /** `isFilled` is undefined for an older peer. That counts as filled if it had more values. */
+  /** `isFilled` is undefined if the peer has not said yet. It then counts as filled if it had more values. */
   #onCopied(peer: Peer, isFilled: boolean | undefined): void {
     const vouches = isFilled ?? this.sourceMembers().includes(peer);
     this.#strike((source) => source === peer);

@@ -58,7 +58,7 @@ export function mergeMemberEntries(
   return hasMore ? last : undefined;
 }
 
-/** Merges a key and all its members from one peer, while it `isNeeded`. Resolves with false if the peer fails, or is too old for pages. */
+/** Merges a key and all its members from one peer, while it `isNeeded`. Resolves with false if the peer fails. */
 export async function fetchWhole(
   node: { fetch(key: EntryKey, fetch: Fetch): Promise<WriteResult> },
   peer: string,

@@ -2,7 +2,7 @@
  * The entry that announces a deletion in steps, where all copies mirror one history. Its value is the context that the deletion had seen.
  * Every copy that holds it hides those members, and whichever node is the primary removes them.
  *
- * That context includes the entry's own dot. So the entry is hidden like a member, also from version 0.6.0, which may restore a backup with it.
+ * That context includes the entry's own dot. So the entry is hidden like a member.
  */
 import { ByteReader, ByteWriter, readStoredContext, writeContext } from "../data/codec.ts";
 import { Context } from "../data/context.ts";

@@ -1,6 +1,6 @@
 /**
- * Hashes and sets that are stored as one JSON value under the merge policy `fields` or `union`. Older versions store them this way, and so
- * do agreed keys. Commands read and change them like any other collection, at a cost that grows with their size.
+ * Hashes and sets that are stored as one JSON value under the merge policy `fields` or `union`. Agreed keys and long keys are stored this way,
+ * and old folders hold some. Commands read and change them like any other collection, at a cost that grows with their size.
  */
 import { cachedParser } from "../data/parse-cache.ts";
 import { canBeWhole, CollectionError, TYPE_NAMES, type Collection, type CollectionType } from "../interface/collections.ts";

@@ -98,7 +98,6 @@ let sealer: { readonly digestKey: DigestKey; readonly chaskey: Chaskey } | undef
  * Builds the dot list of a token. It starts with the writes whose values the key held, and for most keys ends there.
  *
  * Some values, such as counters, combine several writes. Then the first dot is repeated as a separator, followed by the combined writes.
- * 0.1.0 treats the whole list as held writes, which is safe because the client has seen the effect of all of them.
  *
  * `more`: the writes that the `held` writes had seen. It is omitted entirely if it does not fit in a token.
  */

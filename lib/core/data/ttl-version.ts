@@ -6,7 +6,7 @@
  * and within one version the latest deadline. So a write that only copied "no deadline" never beats a concurrent EXPIRE, and one that only
  * copied a deadline never beats a concurrent PERSIST.
  *
- * Most versions follow from the value itself. The others are stored after the writer's name, where older versions preserve them.
+ * Most versions follow from the value itself. The others are stored after the writer's name.
  */
 import type { Sibling, Siblings } from "./entry.ts";
 
@@ -17,7 +17,7 @@ export interface Ttl {
 }
 
 export function ttlOf({ ttlVersion, expiresAtMs, touched }: Sibling): Ttl {
-  // A touch without a deadline is a PERSIST. A touch by an older version keeps the stored number, so its parity may be out of date.
+  // A touch without a deadline is a PERSIST. Old folders have touches that kept the stored number, whatever its parity.
   return ttlFrom(ttlVersion ?? (touched !== undefined && expiresAtMs === 0 ? 2 : 0), expiresAtMs);
 }
 

@@ -317,7 +317,7 @@ export class History {
     this.#touch();
   }
 
-  /** A copy that differs from what was stored has been changed without undo rows: by a rebuild, or by an older version. */
+  /** A copy that differs from what was stored has been changed without undo rows, as by a rebuild. */
   #load(): Standing {
     const row = valueAt(this.#overlay, POINT);
     if (!(row instanceof Uint8Array)) return { is: "without-point" };

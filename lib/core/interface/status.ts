@@ -72,7 +72,7 @@ export interface ClockView {
   readonly aheadMs: number;
   /** The offset of each peer that reports one, by address. */
   readonly peersAheadMs: Readonly<Record<string, number>>;
-  /** Neither a peer nor most clocks have confirmed the time since a reboot. This and the next are missing before 0.12.0. */
+  /** Neither a peer nor most clocks have confirmed the time since a reboot. */
   readonly isGuessed?: boolean;
   /** For how long expired values may have stayed on the disk because of that; 0 if none has. */
   readonly removalLagMs?: number;
@@ -191,7 +191,7 @@ export interface CompactionView {
   /** The size of the data file. `emptyBytes` is its unused part. */
   readonly fileBytes: number;
   readonly emptyBytes: number;
-  /** The records in the file, which stores its index in blocks. Older nodes omit it. */
+  /** The records in the file, which stores its index in blocks. */
   readonly fileRecords?: number;
   /** The number of the running compaction. */
   readonly running?: number;

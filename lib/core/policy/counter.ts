@@ -5,8 +5,7 @@
  * The base is a last-writer-wins register. Setting the counter stores the new value minus the shares seen so far, so after any merge the
  * counter shows the latest value that was set plus the increments which that write had not seen.
  *
- * The stored format is a flat list of named shares. Versions 0.1.0 and 0.2.0 merge it by name and add it up, so everything else is encoded
- * as shares that give them the same total. Version 0.1.0 cannot read fractions: it stores and forwards such a counter, but cannot show it.
+ * The stored format is a flat list of named shares. Everything else is encoded as shares too, so that they add up to the total.
  */
 import { formatDot, formatIncarnation, type Dot } from "../data/dot.ts";
 import type { Stamp } from "../data/time.ts";
@@ -32,9 +31,9 @@ type Shares = readonly Share[];
 interface Base {
   /** The value that was set, minus the shares that the write had seen. */
   readonly offset: Decimal;
-  /** The write's timestamp as one number; the highest wins. 0 for a base that an older version stored without one. */
+  /** The write's timestamp as one number; the highest wins. 0 for a base that was stored without one. */
   readonly order: bigint;
-  /** Takes the place of `order` for older versions, which compare at most ten digits. */
+  /** Stored where a share has its counter, which has at most ten digits. */
   readonly generation: number;
 }
 
@@ -161,7 +160,7 @@ const SHARE_NAMES_FROM = 5_000_000_000;
 
 const GENERATION_MAX = 9_999_999_999;
 
-/** The base is stored as two shares with one generation, which older versions therefore keep or replace together. */
+/** The base is stored as two shares with one generation. */
 const ORDER = "0000000000000000";
 const BALANCE = "0000000000000001";
 export const BASE_SHARES = [ORDER, BALANCE];

@@ -265,8 +265,7 @@ function wasRemovedSinceRead(part: Named, removed: readonly RemovedPart[], write
 
 /**
  * Real ticks are below 0x10000, so the higher bits of the stored tick carry metadata: one bit marks a share, and the bits above it hold the
- * TTL in tenths of a second since the write. Older versions preserve such parts, but show only the last share of a counter and never expire
- * a property.
+ * TTL in tenths of a second since the write.
  */
 const SHARE_TICKS = 0x10000;
 const EXPIRY_TICKS = 0x20000;
@@ -415,7 +414,7 @@ export function highest(states: readonly Pick<WriterSeen, "seen">[]): Map<Incarn
  * A client that changes one property sends the whole object back, including parts that another client has removed since the read. Without
  * this record they would be added again. Only the last few removals are kept; a forgotten part counts as new.
  *
- * They are stored among the writes as writes without parts, which version 0.1.0 skips. The removing write comes first, followed by the
+ * They are stored among the writes as writes without parts. The removing write comes first, followed by the
  * original write of each part, with a hash in place of the timestamp.
  */
 export interface RemovedPart {

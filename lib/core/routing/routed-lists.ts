@@ -119,7 +119,7 @@ export interface DrawOptions {
   readonly random: () => number;
 }
 
-/** etcd and older nodes cannot find a rank, so their key is one of this first page. */
+/** etcd cannot find a rank, so its key is one of this first page. */
 const DRAWN_PAGE = { limit: 1_000, bytesMax: 8 * 1024 * 1024, omitsMembers: true, omitsVersions: true } as const;
 
 /** The key at a random rank among those that `countAll` counts. It may have expired. */

@@ -201,7 +201,7 @@ export class Scrub {
       return;
     }
     this.hasMisplacedRows = true;
-    // Versions up to 0.10.0 take a misplaced row for a missing one.
+    // Where it lies, the value would be removed an hour early or late.
     this.#movesRows &&= store.moveExpiryRow(key, at, expected);
   }
 

@@ -78,7 +78,7 @@ export async function openStore(storage: Storage, options: StoreOptions): Promis
   if (loaded.problem !== undefined) throw new ConcordError("damaged", `the store cannot be rebuilt: ${loaded.problem}`);
   if (isRescued) await storage.write([{ key: UNCHECKED, value: undefined }]);
   const { store, healed } = loaded;
-  // An older version, or a rebuild, may have changed member entries without the rows that are derived from them.
+  // A rebuild may have changed member entries without the rows that are derived from them.
   if (store.collections.isStale) await writeSteps(storage, store, rebuildDerived(store.collections));
   if (options.history !== "keep" && hasHistoryRows(storage))
     await writeSteps(storage, store, leaveHistory(store, options.history === "keep-id"));

@@ -12,7 +12,7 @@
  * Concurrent values that are shown merged, or whose writes left the TTL alone, must expire together. When a merge leaves them with
  * different deadlines, each is touched to the one that wins (lib/core/data/ttl-version.ts).
  *
- * These changes are ordinary writes and deletes, so all nodes converge, including those of version 0.1.0. If the key holds a newer value,
+ * These changes are ordinary writes and deletes, so all nodes converge. If the key holds a newer value,
  * only the node that made the newer write or the delete resolves the conflict; otherwise every node would add its own copy.
  */
 import { shareOf, type StoreBudget } from "./budget.ts";

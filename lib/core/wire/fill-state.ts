@@ -4,7 +4,7 @@ import { ADDRESS_BYTES_MAX, MEMBERS_MAX } from "./member-gossip.ts";
 
 /** A peer whose data a new node waits for. */
 export interface AwaitedPeer {
-  /** Empty for a node of 0.1.0. */
+  /** Empty if it is not known. */
   readonly id: string;
   readonly address: string;
 }

@@ -17,7 +17,7 @@ type RowOf = (kind: Kind) => {
 
 const PARTITIONS_MAX = 256;
 
-/** Nodes of 0.3.0 have two push queues for each partition and peer. */
+/** Leaves room for two messages of each partition. */
 const PARTS_MAX = 2 * PARTITIONS_MAX;
 
 /** The entries and removed dots of all parts together, which bounds the memory of a decoded bundle. */

@@ -8,7 +8,7 @@ import { ByteReader, ByteWriter } from "../data/bytes.ts";
 
 export const STREAM_PATH = "/peer/stream";
 
-/** In a response to `POST /peer`: this port accepts the connection. Older and embedded nodes are never asked for one. */
+/** In a response to `POST /peer`: this port accepts the connection. Embedded nodes are never asked for one. */
 export const STREAM_HEADER = "concord-stream";
 
 /** A larger frame gains little from the connection. It travels as a request, whose body is read within a memory budget. */

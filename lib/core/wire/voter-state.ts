@@ -29,7 +29,7 @@ export interface Admission {
   readonly epoch: number;
 }
 
-/** What it says about its copy, beside the point. 0.7.0 does not send this. */
+/** What it says about its copy, beside the point. */
 export interface CopyReport {
   /** See `Lineage.announced`. */
   readonly history: string | undefined;

@@ -110,7 +110,6 @@ export type Notice = { readonly task: number } & (
 export interface SentError extends Pick<ConcordError, "message" | "operation" | "tokens"> {
   readonly code: ErrorCode;
   readonly reason: CollectionErrorReason | undefined;
-  /** Older nodes do not send it. */
   readonly stored?: number;
 }
 
@@ -119,7 +118,7 @@ export function sentError(error: ConcordError): SentError {
   return { code, message, operation, tokens, stored, reason: error instanceof CollectionError ? error.reason : undefined };
 }
 
-/** Why a node refuses the calls that were meant for another. Released nodes use the same words. */
+/** Why a node refuses the calls that were meant for another. Peers match these words. */
 export const WRONG_NODE = "another node has its address";
 
 /** Returns the result, or throws the error. */

@@ -111,7 +111,6 @@ async function requestStatus(request: HttpTransport["request"], to: string, path
     const parsed: unknown = JSON.parse(Buffer.from(body).toString("utf8"));
     if (typeof parsed !== "object" || parsed === null) return { why: NO_STATUS };
     if (status === 200 && "peers" in parsed) return { status: parsed };
-    // An older node does not accept peer credentials on this route and demands a client token.
     return { why: "error" in parsed ? `it answered ${status}: ${String(parsed.error).slice(0, WHY_CHARS_MAX)}` : NO_STATUS };
   } catch (error) {
     return { why: error instanceof ConcordError ? error.message : "its answer cannot be read" };

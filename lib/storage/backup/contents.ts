@@ -22,7 +22,7 @@ const KEPT_ROWS: ReadonlySet<string> = new Set([META, TOTALS, HISTORY, POINT, RE
 /** See lib/agree/keys/backup.ts. */
 const AGREED_KEY = "k";
 
-/** A voter refuses such a backup, unless it runs 0.8.0 or older, or has lost its record. */
+/** A voter refuses such a backup, unless it has lost its record. */
 const NO_POINT = "its voter had not caught up with a primary, so it may hold parts of different states";
 
 export class Contents {

@@ -2,7 +2,7 @@
  * Remembers how many rows lie between certain keys, so that a rank, an index or DBSIZE adds up numbers instead of passing rows.
  *
  * The key space is cut into blocks. Counts create them as they pass, and each durable row adjusts its block. Nothing is stored: rows
- * with ranks would cost every queue a write, and older releases would not maintain them.
+ * with ranks would cost every queue a write.
  */
 import type { StorageBatch, StorageCount, StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";

@@ -18,8 +18,7 @@ function otherTime(node: ClusterNode, { nodes, nowMs }: Cluster): Finding[] {
   const { timeAheadMs, status } = node;
   // Its status is newer than its last pong.
   if (timeAheadMs === undefined || Math.abs((status?.clock?.nowMs ?? Infinity) - nowMs) < CLOCK_MS_MAX) return [];
-  const text =
-    "TTLs and locks end at different moments there, which can lose data. Correct the clocks, and upgrade nodes of 0.11.0 or older.";
+  const text = "TTLs and locks end at different moments there, which can lose data. Correct the clocks.";
   return [{ what: `The cluster time of ${nameOf(node)} is ${offText(timeAheadMs)} that of ${nameOf(nodes[0]!)}`, isBad: true, text }];
 }
 

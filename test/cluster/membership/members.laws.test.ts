@@ -15,7 +15,6 @@ const anyNodes: fc.Arbitrary<MultiAddressNode[]> = fc.integer({ min: 2, max: 4 }
       addresses: fc.constant(addressesOf(at)),
       advertised: fc.constantFrom(...addressesOf(at), LOCAL),
       peers: fc.uniqueArray(fc.constantFrom(...all), { maxLength: all.length }),
-      isReleased: fc.boolean(),
     });
   return fc.tuple(...Array.from({ length: count }, (_, at) => node(at)));
 });
@@ -92,10 +91,9 @@ test("nodes started in any order have all met once their pings arrive, and each 
 
 test("nodes discovered through a broker become members exactly once, regardless of their peer lists", (t) => {
   const anyOrder = fc.array(fc.nat(1_000), { maxLength: 60 });
-  const advertised = anyNodes.map((nodes) => nodes.map((node) => ({ ...node, isReleased: false })));
   holds(
     t,
-    fc.property(advertised, anyOrder, (nodes, choices) => {
+    fc.property(anyNodes, anyOrder, (nodes, choices) => {
       const world = new MultiAddressNodes(nodes);
       const discover = (node: number, other: number): void => world.discover(node, other, nodes[other]!.addresses.at(-1)!);
       for (const choice of choices) {
@@ -121,7 +119,7 @@ test("nodes discovered through a broker become members exactly once, regardless 
 
 test("a ring of nodes that all advertise localhost does not ping in an endless loop", (t) => {
   const advertised = LOCAL;
-  const ring = Array.from({ length: 3 }, (_, i) => ({ addresses: [`a${i}`], advertised, peers: [`a${(i + 1) % 3}`], isReleased: false }));
+  const ring = Array.from({ length: 3 }, (_, i) => ({ addresses: [`a${i}`], advertised, peers: [`a${(i + 1) % 3}`] }));
   const world = new MultiAddressNodes(ring);
   ring.forEach((_, node) => world.start(node));
   for (let second = 0; second < 5; second++) {

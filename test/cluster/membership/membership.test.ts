@@ -61,13 +61,13 @@ test("two addresses of one node merge into the configured member, and an address
   membership.identify("http://b.local", nodeIds("bbbbbbbb"), 0);
   t.is(membership.identify("http://b", nodeIds("bbbbbbbb"), 0).gone?.address, "http://b.local");
   t.deepEqual(addresses(membership), ["http://b", "http://127.0.0.1:b", "http://me"]);
-  t.is(membership.identify("http://127.0.0.1:b", nodeIds("bbbbbbbb"), 0).peer?.address, "http://b");
+  t.is(membership.identify("http://127.0.0.1:b", nodeIds("bbbbbbbb", "the-id--"), 0).peer?.address, "http://b");
   t.deepEqual(membership.find("http://b")?.routes, ["http://127.0.0.1:b", "http://b"]);
   t.is(membership.find("http://127.0.0.1:b"), membership.find("http://b"));
   t.is(membership.identify("http://me", nodeIds("aaaaaaaa"), 0).peer, undefined);
   t.is(membership.learn("http://me", 0), undefined, "it is not added later either");
   t.deepEqual(addresses(membership), ["http://b"]);
-  t.is(membership.identify("http://b", nodeIds("b-again-"), 0).gone, undefined, "a restart changes the instance");
+  t.is(membership.identify("http://b", nodeIds("b-again-", "the-id--"), 0).gone, undefined, "a restart changes the instance");
 });
 
 test("a node that returns at a new address is recognised as the same peer", (t) => {

@@ -13,8 +13,6 @@ export interface MultiAddressNode {
   /** The advertised address: one of `addresses`, or LOCAL. */
   readonly advertised: string;
   readonly peers: readonly string[];
-  /** Behaves like 0.1.0, which sends no id. */
-  readonly isReleased: boolean;
 }
 
 interface Process {
@@ -112,7 +110,7 @@ export class MultiAddressNodes {
     const { outputs } = receiver.pinger.onPing(ping, SUMMARY, now);
     const pong = outputs.find((output) => output.type === "reply")?.message as Ping;
     // A node that has restarted in the meantime does not know the exchange.
-    if (sender !== undefined) this.#apply(from, sender.pinger.onPong(to, this.#asSentBy(node, pong), SUMMARY, now).outputs);
+    if (sender !== undefined) this.#apply(from, sender.pinger.onPong(to, pong, SUMMARY, now).outputs);
     this.#apply(node, outputs);
   }
 
@@ -135,13 +133,9 @@ export class MultiAddressNodes {
     return node < 0 ? undefined : node;
   }
 
-  #asSentBy(node: number, ping: Ping): Ping {
-    return this.nodes[node]!.isReleased ? { ...ping, extras: undefined } : ping;
-  }
-
   #apply(node: number, outputs: readonly Output[]): void {
     for (const output of outputs) {
-      if (output.type === "send") this.#pending.push({ from: node, to: output.to, ping: this.#asSentBy(node, output.message as Ping) });
+      if (output.type === "send") this.#pending.push({ from: node, to: output.to, ping: output.message as Ping });
       if (output.type === "event")
         this.events[node]!.push("peer" in output.event ? `${output.event.kind} ${output.event.peer}` : output.event.kind);
     }

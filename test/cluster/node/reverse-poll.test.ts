@@ -164,7 +164,7 @@ test("a push and its acknowledgement arrive without delay, as over a direct conn
   t.deepEqual(office.received, ["push-ack of home", "push-ack of home"]);
 });
 
-test("an older node that does not poll is reported as the connecting side, until shortly after it stops", (t) => {
+test("a node that does not poll is reported as the connecting side, until shortly after it stops", (t) => {
   const { town, office, home } = connectedPair();
   home.reversePolling.close();
   town.shut.add("office→home");

@@ -127,6 +127,6 @@ test("a node refuses at once if no member is up, or none can issue receipts", as
   network.detach("b");
   for (let i = 0; i < 11; i++) await tick();
   await leave(a);
-  t.deepEqual(resultsOf(a), ["members-too-old", "no-member-up"]);
+  t.deepEqual(resultsOf(a), ["only-base-peers", "no-member-up"]);
   await write(a, "accepted");
 });

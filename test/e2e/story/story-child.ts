@@ -28,9 +28,6 @@ const FOLLOWER_FREEZES: Cost = { ...FOLLOWER_DIES, lost: PRODUCERS + 1 };
 /** Each client has one write without an answer, and so has the worker that was given its job. */
 const PRIMARY_FAILS: Cost = { lost: 2 * PRODUCERS, doubled: PRODUCERS, surplus: 1, errors: Infinity };
 
-/** The previous release does not pause its clients, so each of its stops can cost as much as a failure. */
-const OLDER_STOPS: Cost = { lost: 3 * PRIMARY_FAILS.lost, doubled: 3 * PRODUCERS, surplus: 3, errors: Infinity };
-
 /** The jobs that waited during the backup return with it. */
 const RESTORE: Cost = { ...NOTHING, doubled: 2 * PRODUCERS, errors: Infinity };
 
@@ -65,8 +62,8 @@ async function play(cluster: Cluster, olderTarball: string): Promise<string[]> {
   const after = await counter();
   await chapter("two handovers", NOTHING, chapters.handOver);
   await chapter("a rolling restart", NOTHING, chapters.restartAll);
-  await chapter("the way back", OLDER_STOPS, () => chapters.changeVersion(cluster, olderTarball));
-  await chapter("the upgrade", OLDER_STOPS, () => chapters.changeVersion(cluster, TARBALL));
+  await chapter("the way back", NOTHING, () => chapters.changeVersion(cluster, olderTarball));
+  await chapter("the upgrade", NOTHING, () => chapters.changeVersion(cluster, TARBALL));
   await follow(cluster.servers[0]!, "upgrading", "--version");
   await chapter("a frozen follower", FOLLOWER_FREEZES, chapters.freezeFollower);
   await chapter("a killed primary", PRIMARY_FAILS, chapters.killPrimary);

@@ -16,6 +16,7 @@ import { GROUP_MARK } from "../../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Collection, CollectionMember, CollectionType, MemberChange } from "../../../core/interface/collections.ts";
 import { jsonDepthMax, validateJson } from "../../../core/json/json.ts";
+import { NAME_OF_MEMBER_EDITS } from "../../../core/wire/release-13.ts";
 import { cardinalityOf } from "../binary/hyperloglogs.ts";
 import { ONE_KEY, type Command, type CommandContext } from "../command.ts";
 import { parseGlob, type Glob } from "../glob.ts";
@@ -99,8 +100,8 @@ export const READ_MEMBERS = jsonCommand("READMEMBERS", "read", "Returns a page o
 
 export const CHANGE_MEMBERS = jsonCommand("CHANGEMEMBERS", "change", "Removes and sets members", change);
 
-/** For a request with `expect`, `format` or `expiresWith`. Nodes up to 0.13.0 would ignore those, but refuse this name. */
-export const EDIT_MEMBERS = { ...CHANGE_MEMBERS, name: "EDITMEMBERS" };
+/** For a request with `expect`, `format` or `expiresWith`. */
+export const EDIT_MEMBERS = { ...CHANGE_MEMBERS, name: NAME_OF_MEMBER_EDITS };
 
 /** An error's first word is its code, which would otherwise be lost between nodes. */
 function jsonCommand<Request>(

@@ -40,7 +40,7 @@ export class WatchNotes {
     return note.id;
   }
 
-  /** `tag`: what WATCH has read, before it fetched the note. A string has no note, nor has a collection that an older node watches. */
+  /** `tag`: what WATCH has read, before it fetched the note. A string has no note. */
   isUnchanged(key: string, tag: string | undefined, id: string | undefined): boolean {
     if (id === undefined) return tag !== undefined;
     const note = this.#notes.get(key);

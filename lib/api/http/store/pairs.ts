@@ -2,7 +2,7 @@
  * Parses the body of POST /store and POST /replicate: one pair, one pair per line, or an array of pairs, as GET /store sends them. All pairs
  * are validated before the first is written.
  *
- * Version 0.1.0 accepted and ignored unknown properties and parameters. They are still accepted, but the response lists them as ignored.
+ * Unknown properties and parameters are accepted, and the response lists them as ignored.
  */
 import { inPair, parsePairs, type JsonError, type Pair } from "../../../core/json/json.ts";
 import { bytesOver } from "../../../core/json/text.ts";

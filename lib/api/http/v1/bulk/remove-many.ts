@@ -93,7 +93,7 @@ export function createRemoveMany({ keyspace, commands, stopping }: OperationDeps
       } catch (error) {
         commands.onBulkDeletion?.({ ...deletion, keys: bulk.stored });
         const words = `${bulk.stored} keys are deleted, and others may remain`;
-        // `unavailable` would tell an older client that nothing was deleted.
+        // `unavailable` would tell the client that nothing was deleted.
         if (error instanceof ConcordError && error.code === "unavailable") throw errorOfSplitWrite([error], bulk.stored, words);
         throw withStored(error, bulk.stored, words);
       }
