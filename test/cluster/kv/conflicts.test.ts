@@ -67,6 +67,17 @@ test("a text that a record and its members hide is an alternative, and choosing 
   t.deepEqual([alternativesAt(node), isListed(node)], [[{ a: 1, b: 2 }], false]);
 });
 
+test("a watcher learns that a collection has arrived behind a string", async (t) => {
+  const { nodes, cut, heal } = await startNodes(2);
+  cut();
+  await write(nodes[0]!, json("text"));
+  await change(nodes[1]!, "hash", set("f", "1"));
+  const seen: unknown[] = [];
+  nodes[0]!.kv.watch("", ({ kind, value }) => seen.push([kind, value?.siblings]));
+  await heal();
+  t.deepEqual(seen, [["put", 2]]);
+});
+
 test("saving a hash with a token keeps a value that it has not seen, up to a limit", async (t) => {
   const node = await createDrivenNode("a");
   await change(node, "hash", set("f", "0"));
