@@ -186,8 +186,8 @@ test.serial("a rescue finds the leaves below a lost root, and not the deleted ke
   await t.throwsAsync(rescue(from, join(from, "inside")), { code: "invalid" });
 });
 
-/** Starts a rescued node that has lost two overwrites, and a peer that never received them. `early` runs before the peer exists. */
-async function loseOverwrites(t: ExecutionContext, options: Partial<ServeOptions>, writes: { early?: string; saved: string[] }) {
+/** Starts a rescued node that has lost two overwrites, and a peer that never received them. `whole`: a hash to store as one value first. */
+async function loseOverwrites(t: ExecutionContext, options: Partial<ServeOptions>, writes: { whole?: object; saved: string[] }) {
   const [home, ports] = [await temporaryFolder(t), await freePorts(2)];
   const peers = ports.map((port) => `http://localhost:${port}`);
   const path = (name: string) => join(home, name);
@@ -196,15 +196,14 @@ async function loseOverwrites(t: ExecutionContext, options: Partial<ServeOptions
   const stop = () => Promise.all(nodes.map((node) => node.stop()));
   const run = async (folders: readonly string[], ...lines: string[]): Promise<void> => {
     nodes = await Promise.all(folders.map(start));
-    // Until the peer has answered, a hash is stored as one value.
     await until("both are up", () => nodes.every((node) => node.lines.includes("All peers are up")), nodes);
     if (options === RING) await settled(nodes);
     for (const line of lines) await whenServed(nodes, line);
     await until("equal data", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash(), nodes);
   };
-  if (writes.early !== undefined) {
-    nodes = [await start("node", 0)];
-    await whenServed(nodes, writes.early);
+  if (writes.whole !== undefined) {
+    nodes = [await startTestNode(t, { port: ports[0]!, peers, folder: path("node"), merge: [{ prefix: "hash", policy: "fields" }] })];
+    await nodes[0]!.kv.write([{ key: "hash", value: Buffer.from(JSON.stringify(writes.whole)) }]);
     await stop();
   }
   await run(["node", "peer"], ...writes.saved);
@@ -243,7 +242,11 @@ for (const [mode, options] of Object.entries(MODES)) {
 }
 
 test.serial("of a hash that was stored as one value, the peer keeps the older field, and a backup repairs the rescued node", async (t) => {
-  const { rescued, peer, checkRestoreAt } = await loseOverwrites(t, {}, { early: SAVE_HASH, saved: [SAVE_STRINGS] });
+  const { rescued, peer, checkRestoreAt } = await loseOverwrites(
+    t,
+    {},
+    { whole: { lost: "saved", newer: "saved", removed: "saved" }, saved: [SAVE_STRINGS] },
+  );
   t.deepEqual(readAll(peer, ["lost", "hash", "newer"]), { absent: [], refused: ["lost"] });
   t.is(await peer.command("HMGET hash lost newer removed"), '1) "saved"\n2) "2"\n3) (nil)');
   t.deepEqual(readAll(rescued, ["lost", "hash", "newer"]), { absent: [], refused: ["lost", "hash"] });
