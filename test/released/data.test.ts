@@ -5,15 +5,15 @@ import test from "ava";
 import { startNode } from "../../lib/server/serve.ts";
 import { readMerge } from "../../cmd/cli/settings.ts";
 import { startTestNode } from "../support/nodes.ts";
-import { MERGE, readData, writeData, type DataSnapshot } from "./data.ts";
-import { readRecorded, releasesWith, unpacked } from "./releases.ts";
+import { MERGE, readData, recordedData, writeData, type DataSnapshot } from "./data.ts";
+import { releasesWith, unpacked } from "./releases.ts";
 
 const merge = readMerge("merge", MERGE);
 
 for (const end of ["stopped", "killed"] as const) {
   for (const release of releasesWith(`${end}.br`)) {
     test(`${release}, ${end}: its data folder opens, accepts writes, and opens again`, async (t) => {
-      const recorded = readRecorded<Record<typeof end, DataSnapshot>>(release, "data.json")[end];
+      const recorded = recordedData(release, end);
       // The killed node had an expired value. It is hidden immediately, but stays in the hash until it is swept.
       const unhashed = end === "killed" ? { hash: "" } : {};
       const seenAt = async (url: string): Promise<DataSnapshot> => ({ ...(await readData(url)), ...unhashed });

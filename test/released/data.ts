@@ -1,5 +1,6 @@
 /** Writes one key of each kind, and reads them back in a comparable form. */
 import { send, type TestResponse } from "../support/http.ts";
+import { readRecorded } from "./releases.ts";
 
 /** For `--merge`. */
 export const MERGE = "cart:=union,config:=fields,best:=max";
@@ -72,12 +73,27 @@ export async function readData(url: string): Promise<DataSnapshot> {
   const { conflicts } = (await request("GET", "/v1/conflicts?limit=1000")).json as {
     conflicts: { key: string; siblings: number; rule: string }[];
   };
-  return {
+  return withoutMerged({
     keys: list.entries.length,
     hash: (await request("GET", "/store/hash")).json.hash,
     store: (await request("GET", "/store")).text.split("\n").map(asFirstReleased),
     conflicts: conflicts.map(({ key, siblings, rule }) => `${key}: ${siblings} values, ${rule}`),
     values,
+  });
+}
+
+/** What the release has read from one of its recorded folders. */
+export function recordedData(release: string, end: "stopped" | "killed"): DataSnapshot {
+  return withoutMerged(readRecorded<Record<typeof end, DataSnapshot>>(release, "data.json")[end]);
+}
+
+/** Up to 0.13.0, the values that `max` merges counted as a conflict. `store` still has the key's value, and `hash` covers them all. */
+function withoutMerged({ conflicts, values, ...others }: DataSnapshot): DataSnapshot {
+  const isKept = (text: string): boolean => !text.startsWith("best:");
+  return {
+    ...others,
+    conflicts: conflicts.filter(isKept),
+    values: Object.fromEntries(Object.entries(values).filter(([key]) => isKept(key))),
   };
 }
 

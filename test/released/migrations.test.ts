@@ -10,8 +10,8 @@ import { tamper } from "../storage/disk.ts";
 import { freePort } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
-import { MERGE, readData, type DataSnapshot } from "./data.ts";
-import { NEWEST, readRecorded, releasedProgram, releasesWith, unpacked } from "./releases.ts";
+import { MERGE, readData, recordedData } from "./data.ts";
+import { NEWEST, releasedProgram, releasesWith, unpacked } from "./releases.ts";
 
 for (const [end, how] of [
   ["stopped", "start"],
@@ -30,7 +30,7 @@ for (const [end, how] of [
       await node.start({ extra: [`--merge=${MERGE}`] });
       // The killed node had an expired value, which stays in the hash until it is swept.
       const unhashed = end === "killed" ? { hash: "" } : {};
-      const recorded = readRecorded<Record<typeof end, DataSnapshot>>(release, "data.json")[end];
+      const recorded = recordedData(release, end);
       t.deepEqual({ ...(await readData(node.url)), ...unhashed }, { ...recorded, ...unhashed });
       t.like(await runCommand(scrub, [`--node=${node.url}`]), { exitCode: 0 });
       t.notRegex(node.lines.join("\n"), /rebuil|(?<!no )damage|converting/);

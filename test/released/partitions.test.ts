@@ -6,15 +6,15 @@ import { readMerge } from "../../cmd/cli/settings.ts";
 import { MARKER_FILE, STORAGE_FORMAT } from "../../lib/storage/folder.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { hashAt } from "../support/rings.ts";
-import { MERGE, readData, type DataSnapshot } from "./data.ts";
-import { readRecorded, releasesWith, unpacked } from "./releases.ts";
+import { MERGE, readData, recordedData } from "./data.ts";
+import { releasesWith, unpacked } from "./releases.ts";
 
 const merge = readMerge("merge", MERGE);
 
 for (const end of ["stopped", "killed"] as const) {
   for (const release of releasesWith(`${end}.br`)) {
     test(`${release}, ${end}: its data folder converts, and stays partitioned without the flag`, async (t) => {
-      const recorded = readRecorded<Record<typeof end, DataSnapshot>>(release, "data.json")[end];
+      const recorded = recordedData(release, end);
       // The killed node had an expired value, which stays in the hash until it is swept.
       const unhashed = end === "killed" ? { hash: "" } : {};
       const folder = await unpacked(t, release, `${end}.br`);
