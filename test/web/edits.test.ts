@@ -9,6 +9,7 @@ import { startEtcd } from "../support/etcd.ts";
 import { send } from "../support/http.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { asks, change, memberRow, openKeys, submit } from "./open-keys.ts";
 import { button, keyRow, openStage } from "./open-stage.ts";
 
@@ -302,6 +303,18 @@ test.serial("a key and its table recover after a failed read, although the data 
     t.is(await page.getByRole("alert").count(), 0);
   }
   t.deepEqual(faults, []);
+});
+
+test.serial("a key that is opened while its node is stopped appears when the node is back", async (t) => {
+  const options = { folder: await temporaryFolder(t) };
+  const { page, node } = await openKeys(t, ["SET k kept"], "#keys", options);
+  await keyRow(page, "k").waitFor();
+  await node.stop();
+  await keyRow(page, "k").click();
+  await page.locator(".detail").getByRole("alert").waitFor();
+  await startTestNode(t, { ...options, port: node.port });
+  await page.locator("pre", { hasText: "kept" }).waitFor();
+  t.is(await page.locator(".detail").getByRole("alert").count(), 0);
 });
 
 test.serial("settings and the search stay with another node, and the forms say what is true", async (t) => {

@@ -10,7 +10,7 @@ import { hasPath, JSON_TYPE, pathOf, putOf, readKeyState, type KeyHead, type Key
 import { isCollection } from "./key-types.ts";
 import { GroupsView } from "./groups-view.tsx";
 import { HistoryCard } from "./history-card.tsx";
-import { mayHaveFieldTtls, SHAPES } from "./members.ts";
+import { cellText, mayHaveFieldTtls, SHAPES } from "./members.ts";
 import { MembersView } from "./members-view.tsx";
 import { SiblingsView, type SiblingsViewProps } from "./siblings-view.tsx";
 import { useKey, WHOLE_MEMBERS_MAX } from "./use-key.tsx";
@@ -160,7 +160,7 @@ interface HeadProps {
 
 function Head({ of: { key, db }, head, held, why }: HeadProps) {
   const nowMs = useNow();
-  const { siblings = 1, expiresAtMs } = head ?? {};
+  const { siblings = 1, contested = [], expiresAtMs } = head ?? {};
   return (
     <div class="head">
       <h2 class="mono">{keyText(key)}</h2>
@@ -173,6 +173,11 @@ function Head({ of: { key, db }, head, held, why }: HeadProps) {
         <p class="soft because">
           {sentenceOf(why.because)}
           {held === undefined && " The values are too large to compare here: use concord resolve."}
+        </p>
+      )}
+      {contested.length > 0 && (
+        <p class="soft because">
+          Written concurrently: <span class="mono">{contested.map(cellText).join(", ")}</span>.
         </p>
       )}
     </div>

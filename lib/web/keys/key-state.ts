@@ -39,6 +39,7 @@ export interface KeyHead extends KeyVersion {
   readonly count: number;
   /** The number of concurrent values. */
   readonly siblings: number;
+  readonly contested: KeyState["contested"];
   readonly expiresAtMs: number | undefined;
   /** Only for a HyperLogLog. */
   readonly cardinality: number | undefined;
@@ -86,7 +87,7 @@ interface Entry extends WireValue {
   readonly partial?: true;
 }
 
-type WireHead = Pick<KeyHead, "type" | "count" | "token" | "etag" | "cardinality" | "groups"> & {
+type WireHead = Pick<KeyHead, "type" | "count" | "token" | "etag" | "contested" | "cardinality" | "groups"> & {
   readonly siblings?: number;
   readonly expiresIn?: number;
 };
@@ -94,8 +95,8 @@ type WireHead = Pick<KeyHead, "type" | "count" | "token" | "etag" | "cardinality
 export async function readKeyHead(client: ApiClient, { key, db }: KeyRef): Promise<KeyHead | ApiFailure | "missing"> {
   const reply = await client.send({ method: "GET", path: withQuery(pathOf({ key, db }, "collections"), { limit: 1, details: true }) });
   if (!reply.ok) return reply.code === "missing" ? "missing" : reply;
-  const { type, count, token, etag, cardinality, groups, siblings = 1, expiresIn } = jsonOf(reply) as WireHead;
-  return { key, db, type, count, token, etag, cardinality, groups, siblings, expiresAtMs: deadlineOf(expiresIn) };
+  const { type, count, token, etag, cardinality, groups, contested, siblings = 1, expiresIn } = jsonOf(reply) as WireHead;
+  return { key, db, type, count, token, etag, cardinality, groups, siblings, contested, expiresAtMs: deadlineOf(expiresIn) };
 }
 
 /** The token that comes with `siblings` resolves a conflict, so only a write that is meant to do that may send it. */

@@ -7,7 +7,6 @@ import { useAction } from "../hooks.tsx";
 import { differencesIn, type Piece } from "./difference.ts";
 import { putOf, type KeyState, type Value } from "./key-state.ts";
 import { prettyIfJson } from "./json-format.ts";
-import { cellText } from "./members.ts";
 import { ValueView } from "./value-view.tsx";
 
 /** Longer values are not diffed, because it would take too long. */
@@ -32,8 +31,7 @@ export function SiblingsView({ client, held, onSend }: SiblingsViewProps) {
     <>
       {contested !== undefined && (
         <p class="soft">
-          Written concurrently: <span class="mono">{contested.map(cellText).join(", ")}</span>.{" "}
-          {isPartial && "Only these members are shown. "}
+          {isPartial && "Only the contested members are shown. "}
           Each choice keeps the other members.
         </p>
       )}

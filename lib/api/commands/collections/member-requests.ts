@@ -69,6 +69,7 @@ export interface MemberPage extends Members {
   readonly tag: string;
   readonly token: string;
   readonly siblings: number;
+  readonly contested?: readonly string[] | undefined;
   readonly expiresInMs: number | undefined;
   readonly cardinality?: number | undefined;
   readonly groups?: readonly object[] | undefined;
@@ -134,6 +135,7 @@ function readPage({ values, nowMs }: CommandContext, arg: Buffer, request: PageR
     tag,
     token,
     siblings,
+    contested: value.contested?.names,
     expiresInMs,
     ...members,
     ...details,

@@ -21,6 +21,7 @@ import { checkKey, expiresIn } from "../../exchange/value.ts";
 import { etagOf } from "../conditions.ts";
 import { cursor, decodeCursor, encodeCursor } from "../list.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "../operation.ts";
+import { contestedMembers } from "../read.ts";
 import * as schemas from "../schemas.ts";
 import { db, storedKey } from "./databases.ts";
 
@@ -90,6 +91,7 @@ const page = v.object({
   etag: v.string(),
   token: v.string(),
   siblings: v.optional(v.number()),
+  contested: contestedMembers.contested,
   expiresIn: v.optional(v.number()),
   cardinality: v.optional(v.pipe(v.number(), v.description("With details: a HyperLogLog's count, as from PFCOUNT."))),
   groups: v.optional(v.pipe(v.array(group), v.description("With details: a stream's consumer groups, as from XINFO GROUPS."))),
@@ -134,8 +136,8 @@ export function createReadMembers({ commands }: OperationDeps): Operation {
       const request: PageRequest = { limit, reverse, match, details, member, after: query.cursor && decodeCursor(query.cursor, scope) };
       const found = await run<MemberPage | null>(commands, READ_MEMBERS, stored, request);
       if (found === null) throw new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
-      const { type, count, members, examined, next, tag, token, siblings, cardinality, groups } = found;
-      const about = { etag: etagOf(tag), token, siblings: siblings > 1 ? siblings : undefined, expiresIn: expiresIn(found) };
+      const { type, count, members, examined, next, tag, token, siblings, contested, cardinality, groups } = found;
+      const about = { etag: etagOf(tag), token, siblings: siblings > 1 ? siblings : undefined, contested, expiresIn: expiresIn(found) };
       return json(c, { key, type, count, members, examined, cursor: next && encodeCursor(next, scope), ...about, cardinality, groups });
     },
   });
