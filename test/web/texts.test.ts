@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "ava";
 import fc from "fast-check";
+import { downCauseOf } from "../../lib/core/interface/problem-codes.ts";
 import { curlOf } from "../../lib/web/curl.ts";
 import { differencesIn } from "../../lib/web/keys/difference.ts";
 import { drawingOf, withHistoryOf } from "../../lib/web/keys/history.ts";
@@ -234,7 +235,7 @@ test("findings include their cause, and serious ones come first", (t) => {
       { lagMs: 5_000 },
       { repairing: { peer: "http://a", sinceMs: 0, entriesIn: 41_200, bytesIn: 6.6e6, entriesExpected: 68_000 } },
     ),
-    node("c", { state: "down", sinceMs: NOW_MS - 1_000, why: "connection refused" }),
+    node("c", { state: "down", sinceMs: NOW_MS - 1_000, why: "connection refused", cause: "connection-refused" }),
   ];
   const findings = findingsIn({ nowMs: NOW_MS, nodes, conflicts: 2 });
   t.deepEqual(
@@ -319,7 +320,8 @@ test("a replaced machine that is down, and a default name, are no shared --id", 
 });
 
 test("a node that may be cut off calls the others unreachable, and gives no recipe for their loss", (t) => {
-  const lost = (why: string) => ["b", "c"].map((name): ClusterNode => ({ name, address: `http://${name}`, state: "down", why }));
+  const lost = (why: string) =>
+    ["b", "c"].map((name): ClusterNode => ({ name, address: `http://${name}`, state: "down", why, cause: downCauseOf(why) }));
   const voter = withPrimary("a", undefined, { voters: votersOf("counts", "down", "down"), whyCutOff: "no majority" });
   for (const nodes of [
     [voter, ...lost("connection refused")],
