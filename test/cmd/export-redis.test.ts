@@ -170,9 +170,10 @@ test("values from HTTP arrive as Redis clients of the node see them, and warning
   const redis = await connectLines(t, target);
   t.deepEqual(await Promise.all(["XLEN twice", "PFCOUNT sketch", "GET n"].map(redis)), [":1", ":2", "$2"]);
   t.deepEqual(stderr.match(/(?<=warning: ).*/g), [
-    'the other values of conflicts were left out (3, such as "both")',
+    'the other values of conflicts were left out (1, such as "both")',
     'the TTLs of fields need Redis 7.4 or Valkey 9; an older server keeps those fields for ever (1, such as "h")',
     'media types were left out (1, such as "page")',
     'records with the same id as another in their stream were left out (1, such as "twice")',
+    'keys with a conflict were exported without their hidden values (2, such as "mixed"); see concord conflicts',
   ]);
 });

@@ -8,6 +8,7 @@ import { areSameBytes, createCalls } from "./calls.ts";
 import { bytesOf, createConflictCalls, showingFirstValue } from "./conflicts.ts";
 import { ClientError } from "./error.ts";
 import { propertiesIn } from "./json-text.ts";
+import type { KeyType } from "./member-types.ts";
 import type { Nodes } from "./nodes.ts";
 import { withOriginalParts } from "./original-parts.ts";
 import { timeLeft } from "./parts.ts";
@@ -47,7 +48,7 @@ export function createUpdate(nodes: Nodes, memory?: SessionMemory): UpdateCalls<
       const expiry = ttlMs === undefined && { keepsTtl: found !== undefined, ttlMs: timeLeft(found?.expiresInMs, requestedMs) };
       try {
         if (isEmptied(found, body)) await store.delete(key, { signal, copies, ifMatch: found!.etag, token: found!.token });
-        else await store.put(key, body, { ...options, ...condition, ...expiry, contentType });
+        else await store.put(key, body, { type: typeToKeep(found, body), ...options, ...condition, ...expiry, contentType });
         return value as never;
       } catch (error) {
         // A browser may have resent the write, whose condition then fails against its own first copy.
@@ -69,6 +70,13 @@ async function changed(codec: ValueCodec, found: Found<TextOrBytes> | undefined,
   const { body, contentType } = codec.encode(value, givenType);
   const wasParsed = typeof found?.value === "string" && typeof body === "string" && contentType === found.contentType;
   return { value, body: wasParsed ? withOriginalParts(found.value, body) : body, contentType };
+}
+
+/** An agreed hash or set is one value, which a put without a type would turn into a string. */
+function typeToKeep(found: Found<TextOrBytes> | undefined, body: TextOrBytes): KeyType | undefined {
+  const type = found?.token.startsWith("agreed.") === true ? found.type : undefined;
+  const opening = String.fromCharCode(bytesOf(body)[0] ?? 0);
+  return (type === "hash" && opening === "{") || (type === "set" && opening === "[") ? type : undefined;
 }
 
 /** A collection cannot be empty, and a put would store `[]` as a string value. */
