@@ -11,6 +11,7 @@ import { sameClaim, type Claim } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat, Ping, PushAck } from "../../core/wire/message.ts";
 import { isUnder, type Point } from "../../core/wire/point.ts";
 import { REFUSED } from "../../core/wire/transport.ts";
+import { isBare } from "../../core/wire/release-13.ts";
 import type { Peer } from "../membership/peer.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Announcer, type News } from "./announcer.ts";
@@ -165,9 +166,9 @@ export class PrimaryMode {
     };
   }
 
-  onPing({ kind, extras }: Ping, member: Peer, { monotonicMs }: Now): void {
-    // A first ping has no extras, whichever version sends it.
-    if (kind === "ping" && extras === undefined) return;
+  onPing(ping: Ping, member: Peer, { monotonicMs }: Now): void {
+    if (isBare(ping)) return;
+    const { kind, extras } = ping;
     const peer = this.#peerOf(member, monotonicMs);
     peer.options = extras?.primary;
     peer.optionsFrom = member.instance;
