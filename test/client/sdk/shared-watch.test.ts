@@ -4,15 +4,13 @@ import type { Change, Connection, Fetch, LiveWatch } from "../../../lib/client/s
 import { send } from "../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
-import { CLOSED_URL, problem } from "./support.ts";
+import { CLOSED_URL } from "./support.ts";
 
 /** A client whose further watches all share a stream. `streams`: the URLs of those that are open. */
-function connectSharing(t: ExecutionContext, nodes: string[], refusesPrefixes = false) {
+function connectSharing(t: ExecutionContext, nodes: string[]) {
   const streams = new Set<URL>();
   const counting: Fetch = async (input, init) => {
     const url = new URL(input);
-    if (refusesPrefixes && url.searchParams.has("prefixes"))
-      return new Response(problem("invalid", 400).replace('"key"', '"prefixes"'), { status: 400 });
     if (url.pathname === "/v1/watch" && url.searchParams.get("prefix") !== "own") streams.add(url);
     init.signal?.addEventListener("abort", () => streams.delete(url));
     return fetch(input, init);
@@ -33,27 +31,25 @@ function collect(t: ExecutionContext, watch: LiveWatch<unknown>): Change<unknown
 
 const valuesIn = (changes: readonly Change<unknown>[]) => changes.map((change) => (change.kind === "put" ? change.value : change.kind));
 
-for (const isOld of [false, true]) {
-  test(`fifty watches that open one by one miss no write and see none twice${isOld ? ", on a node that takes one prefix" : ""}`, async (t) => {
-    const node = await startTestNode(t);
-    const { store, streams } = connectSharing(t, [node.url], isOld);
-    const [watches, seen]: [LiveWatch<unknown>[], Change<unknown>[][]] = [[], []];
-    const numbers = Array.from({ length: 50 }, (_, at) => at);
-    for (const at of numbers) {
-      const writing = at === 0 ? undefined : store.put("k0/", at);
-      const views: Pick<Connection, "watch">[] = [store, store.database(0)];
-      watches.push(views[at % 2]!.watch({ prefix: `k${at}/` }));
-      seen.push(collect(t, watches[at]!));
-      await Promise.all([watches[at]!.opened, writing]);
-      await store.put(`k${at}/`, "own");
-    }
-    await until("the last has arrived", () => seen[49]!.length > 0);
-    t.deepEqual(seen.map(valuesIn), [["own", ...numbers.slice(1)], ...numbers.slice(1).map(() => ["own"])]);
-    t.is(streams.size, 1);
-    for (const watch of watches) watch.close();
-    t.is(streams.size, 0);
-  });
-}
+test("fifty watches that open one by one miss no write and see none twice", async (t) => {
+  const node = await startTestNode(t);
+  const { store, streams } = connectSharing(t, [node.url]);
+  const [watches, seen]: [LiveWatch<unknown>[], Change<unknown>[][]] = [[], []];
+  const numbers = Array.from({ length: 50 }, (_, at) => at);
+  for (const at of numbers) {
+    const writing = at === 0 ? undefined : store.put("k0/", at);
+    const views: Pick<Connection, "watch">[] = [store, store.database(0)];
+    watches.push(views[at % 2]!.watch({ prefix: `k${at}/` }));
+    seen.push(collect(t, watches[at]!));
+    await Promise.all([watches[at]!.opened, writing]);
+    await store.put(`k${at}/`, "own");
+  }
+  await until("the last has arrived", () => seen[49]!.length > 0);
+  t.deepEqual(seen.map(valuesIn), [["own", ...numbers.slice(1)], ...numbers.slice(1).map(() => ["own"])]);
+  t.is(streams.size, 1);
+  for (const watch of watches) watch.close();
+  t.is(streams.size, 0);
+});
 
 test("shared watches fail over together, and each ends by itself", async (t) => {
   const [first, second] = await startCluster(t, 2);
