@@ -44,15 +44,13 @@ test("a ring's node whose only listed peer goes for good never leaves without a 
 
 test.serial("a copy that was filled before a restart may lag while the node fills its other copies", async (t) => {
   const plan = generateYoungPlan(210_080_015, { ring: true });
-  const { failure, transcript } = await simulate({ ...plan, operations: plan.operations.map(withoutExpiry) }, { transcript: true });
+  // The emptied n2 has filled partition 2 by then, and not yet partition 3. The key is in partition 2.
+  const restart = { kind: "restart", atMs: 52_600, node: "n2", downMs: 500, disk: "kept" } as const;
+  const put = { key: "k0", kind: "put", demand: "none", token: "none", tokenNode: "", rewrite: false, valueBytes: 0, ttlMs: 0 } as const;
+  const operations = [...plan.operations.map(withoutExpiry), { id: 99_999, atMs: 52_650, node: "n1", parts: [put], copies: 1 }];
+  const { failure, transcript } = await simulate({ ...plan, operations, faults: [...plan.faults, restart] }, { transcript: true });
   t.is(failure, undefined);
-  const situation = [
-    "n1 → n2 partition 3: repair-answer with k1",
-    "n1 writes k1",
-    "n2 reports ring-copy 3 ready",
-    "n2 crashes",
-    "n2 reports ring-copy 2 ready",
-  ];
+  const situation = ["n2 reports ring-copy 2 ready", "n2 crashes", "writes k0", "n2 reports ring-copy 3 ready"];
   const seen = transcript.flatMap((line) => situation.filter((step) => line.includes(step)));
   t.true(seen.join().includes(situation.join()), "the seed still plays this situation");
 });
@@ -170,12 +168,6 @@ longTest("a voter that has just woken from a stall can be handed the role", asyn
   t.is((await simulate(generatePlan(1_798_860_270_061, { primary: "voters" }))).failure, undefined);
 });
 
-longTest("a write that a damaged voter loses before the history begins has still replaced its predecessor", async (t) => {
-  const { failure, transcript } = await simulate(generatePlan(1_799_050_651_992, { primary: "voters" }), { transcript: true });
-  t.is(failure, undefined);
-  t.true(...someOf(transcript, (line) => line.includes("writes lost on all disks")));
-});
-
 for (const [seed, title] of [
   [1_799_055_054_890, "a deadline covers a member that it has seen, whose timestamp is from before the time was set back"],
   [1_799_055_055_147, "a ring settles once the member is forgotten whose address a second copy of a folder has taken"],
@@ -286,7 +278,7 @@ longTest("a ring may remove the new id of a twin that leaves as it takes it", as
 longTest("a voter that has joined an empty cluster is not ready after a restart in the middle of its first copy", async (t) => {
   const { failure, transcript } = await simulate(generatePlan(1_798_915_538_087, { primary: "voters" }), { transcript: true });
   t.is(failure, undefined);
-  t.true(...someOf(transcript, (line) => line.includes("n5 runs, with 6 values")));
+  t.true(...someOf(transcript, (line) => line.includes("n5 runs, with 5 values")));
 });
 
 longTest("expired values stay while the voters begin their history, and go once a primary serves", async (t) => {

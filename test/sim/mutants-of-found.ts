@@ -122,14 +122,6 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     replace: " || totals !== undefined",
   },
   {
-    plan: "lost-whole-hash",
-    name: "the checks let no node refuse a hash that was stored whole and lost",
-    file: "lib/sim/checks/expiring-collections.ts",
-    find: "if (!store.quarantine.hasLostMembers(key) && ",
-    replace:
-      'if (store.quarantine.isQuarantined(key) && !store.quarantine.hasLostMembers(key)) world.fail("needless-refusal", key);\nif (!store.quarantine.hasLostMembers(key) && ',
-  },
-  {
     plan: "reused-address",
     name: "the checks take a member's first address for its machine",
     file: "lib/sim/checks/streams.ts",

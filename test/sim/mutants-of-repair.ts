@@ -54,7 +54,7 @@ const repair: readonly Mutant[] = [
     name: "removals are judged by their count, ignoring the peer's removal accounting",
     file: "lib/core/store/guards.ts",
     find: "if (unaccounted === 0) return true;",
-    replace: "if (unaccounted === 0) return this.allowsWithoutProof(removals, held);",
+    replace: "if (unaccounted === 0) return this.allowsWithoutProof(removals, removals);",
   },
   {
     name: "removals from a verified repair are missing from the removal accounting",
