@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 import { DELIVERY_LAW } from "../api/delivery/law.ts";
+import { EXPIRY_LAWS } from "../cluster/expiry/laws.ts";
 import { CONFLICT_LAWS } from "../cluster/kv/conflict-laws.ts";
 import { play } from "../cluster/primary/scenario.ts";
 import { LAWS } from "../core/collections/schedule-laws.ts";
@@ -22,6 +23,8 @@ export interface TrialResult {
   readonly detail?: string | undefined;
 }
 
+const NAMED_LAWS = { delivery: [DELIVERY_LAW], conflicts: CONFLICT_LAWS, expiry: EXPIRY_LAWS };
+
 // A crash ends the search, but does not count as catching the bug (mutant-verdict.ts).
 process.on("unhandledRejection", (error) => report({ check: CRASHED, detail: String(error) }));
 // The report is deferred, so that a pending unhandled rejection comes first.
@@ -30,7 +33,7 @@ process.on("message", (trial: Trial) => void run(trial).then((violation) => setI
 async function run({ bug, seed, faults, ring, primary, laws, scenario, plan }: Trial): Promise<TrialResult> {
   Object.assign(globalThis, { plantedBug: bug });
   if (scenario !== undefined) return checkScenario(scenario);
-  if (laws !== undefined) return checkLaws(laws === "delivery" ? [DELIVERY_LAW] : laws === "conflicts" ? CONFLICT_LAWS : LAWS, seed);
+  if (laws !== undefined) return checkLaws(typeof laws === "string" ? NAMED_LAWS[laws] : LAWS, seed);
   // Four nodes are enough for every move, and keep a run short.
   const limits = ring !== undefined ? { faults, ring, nodes: 4 } : { faults, primary };
   return (await simulate(plan === undefined ? generatePlan(seed, limits) : foundPlan(plan, seed))).failure ?? {};

@@ -51,4 +51,18 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     find: "if (!by.some(wasHere)) return by;",
     replace: "if (by.length > 0) return by;",
   },
+  {
+    name: "a member that has expired cannot be removed by name",
+    laws: "expiry",
+    file: "lib/core/collections/writer.ts",
+    find: "if (before === undefined) this.#remove(key, dotsOf(additionsIn(held)), held);",
+    replace: "if (before === undefined) this.#remove(key, [], held);",
+  },
+  {
+    name: "a transaction does not delete what has expired",
+    laws: "expiry",
+    file: "lib/core/transactions/draft.ts",
+    find: "return this.options.mayHideExpired?.(key) === true;",
+    replace: "return this.options.mayHideExpired?.(key) === undefined;",
+  },
 ];

@@ -12,8 +12,8 @@ export interface Mutant {
   readonly ring?: true | "zones";
   /** The bug shows only with a primary, or only with voters. */
   readonly primary?: boolean | "voters";
-  /** The bug is sought with the laws of test/core/collections/schedule-laws.ts, or those of delivery or conflicts (mutant-child.ts). */
-  readonly laws?: boolean | "delivery" | "conflicts";
+  /** The bug is sought with the laws of test/core/collections/schedule-laws.ts, or with the named ones (mutant-child.ts). */
+  readonly laws?: boolean | "delivery" | "conflicts" | "expiry";
   /** The bug is sought with this scenario of test/cluster/primary/ instead. */
   readonly scenario?: string;
   /** The bug is sought with this plan of found/ instead. A seed then varies only what the plan leaves open, such as the delays. */

@@ -82,7 +82,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     about: "Returns the value and deletes the key",
     run: (store, [key]) =>
       changeKey(store, key!, (current, name) => ({
-        write: current && { kind: "delete", key: name },
+        write: { kind: "delete", key: name },
         reply: readToChange(store, name, current),
       })),
   },

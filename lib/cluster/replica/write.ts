@@ -35,7 +35,7 @@ export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validate
   const { ticket, operations, copies } = input;
   // With one history, each state of the primary needs its own position in the log.
   const local = input.local === true && store.history === undefined;
-  const dots: (Applied["dots"] | undefined)[] = [];
+  const dots: Applied["dots"][] = [];
   const changes: Applied[] = [];
   const outputs: Output[] = [];
   const start = pusher.position;

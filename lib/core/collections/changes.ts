@@ -72,6 +72,11 @@ export function* planChanges(source: MemberSource, write: Pick<CollectionWrite, 
   return { steps, result };
 }
 
+/** Whether the step removes a member that the collection does not show. */
+export function removesAbsent({ change, before }: Step): boolean {
+  return change.kind === "remove" && before === undefined;
+}
+
 export function checkChangeCount(count: number): void {
   if (count <= MEMBER_CHANGES_MAX) return;
   throw new ConcordError("too-large", `one write can change at most ${MEMBER_CHANGES_MAX} members of a collection; split it into several`);

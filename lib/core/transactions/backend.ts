@@ -36,7 +36,8 @@ const REMOTE_MS_MAX = 5_000;
 const REMOTE_ATTEMPTS_MIN = 3;
 
 /** For keys that can be read at once: those of this node, or those in the draft of an enclosing transaction. */
-export function localBackend(keys: KeyAccess, { nowMs, random, policyOf, pause, storesWholeValues }: DraftOptions): Backend {
+export function localBackend(keys: KeyAccess, options: DraftOptions): Backend {
+  const { nowMs, random, policyOf, pause, storesWholeValues, mayHideExpired } = options;
   const get = (key: string): KvValue | undefined => keys.get(key);
   return {
     nowMs,
@@ -44,6 +45,7 @@ export function localBackend(keys: KeyAccess, { nowMs, random, policyOf, pause, 
     policyOf,
     pause,
     storesWholeValues,
+    mayHideExpired,
     get,
     read: (names) => snapshotOf(names, names.map(get)),
     commit: (draft) => commitTo(keys, draft),
@@ -57,6 +59,7 @@ export function nodeBackend(kv: LocalKv, options: DraftOptions, reserve: Reserve
     ...localBackend(keys, options),
     reserve,
     hasSpace: kv.hasSpace,
+    mayHideExpired: kv.mayHideExpired,
     openReadSet: (pinned) => new ReadSet(kv, options.nowMs, pinned),
   };
 }

@@ -2,7 +2,7 @@
 import { checkChangeCount, copyOf, type Plan } from "../collections/changes.ts";
 import { ChangedSource, emptySource, type MemberSource } from "../collections/source.ts";
 import { CollectionView, sourceIn } from "../collections/view.ts";
-import type { MemberChange } from "../interface/collections.ts";
+import type { CollectionType, MemberChange } from "../interface/collections.ts";
 import type { KvValue } from "../interface/kv.ts";
 import type { Members } from "../interface/operation.ts";
 import { atOnce } from "../steps.ts";
@@ -49,6 +49,10 @@ export class DraftedCollection {
     this.#isTtlChanged = isTtlChanged;
   }
 
+  get type(): CollectionType {
+    return this.#source.type;
+  }
+
   /** The steps stay what they are, so an increment still adds up with those of other nodes. */
   add({ steps }: Plan, operation: Members, nowMs: number): void {
     checkChangeCount(this.#changes.length + steps.length);
@@ -71,7 +75,7 @@ export class DraftedCollection {
     return { kind: "members", key, collection, ttlMs, removesTtl: ttlMs === undefined };
   }
 
-  value(tag: string): KvValue {
-    return new DraftedCollectionValue(new CollectionView(this.#source), this.#expiry, tag);
+  value(tag: string): KvValue | undefined {
+    return this.#source.count === 0 ? undefined : new DraftedCollectionValue(new CollectionView(this.#source), this.#expiry, tag);
   }
 }

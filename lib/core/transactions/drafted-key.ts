@@ -1,11 +1,13 @@
 /** What the parts of a draft share. */
 import type { KvValue } from "../interface/kv.ts";
-import type { KeyOperation } from "../interface/operation.ts";
+import type { KeyOperation, LocalKv } from "../interface/operation.ts";
 import type { PolicyName } from "../policy/names.ts";
 
 export interface DraftOptions {
   /** Reads a key that is not in the draft's snapshot. Without it, such a read throws `elsewhere`. */
   readonly get?: ((key: string) => KvValue | undefined) | undefined;
+  /** Without it, a deletion of what a key does not show is no write. */
+  readonly mayHideExpired?: LocalKv["mayHideExpired"] | undefined;
   /** Cluster time. */
   readonly nowMs: () => number;
   /** Like Math.random. */
