@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ClusterTime } from "../core/time/cluster-time.ts";
+import { ClusterTime, SHIFTING_STEP_MS } from "../core/time/cluster-time.ts";
 import type { Clock, Log } from "../core/ports.ts";
 import type { ClockView } from "../core/interface/status.ts";
 import { decodeSavedTime, encodeSavedTime } from "../core/time/time-report.ts";
@@ -98,12 +98,12 @@ export function createClockLines(
   };
 }
 
-/** Deadlines are not shifted with the time, because a relative and an absolute one are stored alike. */
 function stepText(steppedMs: number, isGuessed: boolean): string {
-  const [step, effect] = steppedMs > 0 ? ["forward", "early, which may be now"] : ["back", "late"];
   const span = spanText(steppedMs);
+  const forward = steppedMs > SHIFTING_STEP_MS ? "since its start keep their length" : `before end ${span} early`;
+  const [step, effect] = steppedMs > 0 ? ["forward", forward] : ["back", `before end ${span} late`];
   const how = isGuessed ? "guessed again" : "corrected";
-  return `this node's cluster time has been ${how}, ${span} ${step}: TTLs that it has set before end ${span} ${effect}`;
+  return `this node's cluster time has been ${how}, ${span} ${step}: TTLs that it has set ${effect}`;
 }
 
 /** Formats an offset, such as "59 min behind". */

@@ -65,4 +65,16 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     find: "return this.options.mayHideExpired?.(key) === true;",
     replace: "return this.options.mayHideExpired?.(key) === undefined;",
   },
+  {
+    name: "a step of the time shifts no string's deadline",
+    file: "lib/cluster/expiry/shift.ts",
+    find: "values, atMs + byMs, fromMs)",
+    replace: "values, atMs + 0 * byMs, fromMs)",
+  },
+  {
+    name: "a step of the time shifts no collection's deadline",
+    file: "lib/cluster/expiry/shift.ts",
+    find: "deadline === undefined || deadline.isSplit ||",
+    replace: "deadline === undefined || !deadline.isSplit ||",
+  },
 ];

@@ -24,7 +24,7 @@ export const BATCH_INPUTS_MAX = 1_024;
 
 const BATCH_OPERATIONS_MAX = 8_192;
 
-/** Encoding this many rows blocks the event loop for about 8 ms. A large value counts as several rows, which limits a batch to about 64 MB. */
+/** Encoding this many rows blocks the event loop for about 8 ms. */
 const BATCH_ROWS_MAX = 8_192;
 
 export class WriteBatch {
@@ -60,7 +60,7 @@ function keysChangedBy(output: DurableOutput): readonly EntryKey[] {
 
 /** Whether the replica may need milliseconds for this input. The driver yields to the event loop after each such input. */
 export function isSlow(input: Input): boolean {
-  if (input.type === "continue" || input.type === "tick" || input.type === "scrub-slice") return true;
+  if (input.type === "continue" || input.type === "tick" || input.type === "scrub-slice" || input.type === "shift") return true;
   if (input.type !== "message") return false;
   const { message } = input;
   const kind = "parts" in message ? message.parts[0]?.message?.kind : message.kind;

@@ -105,6 +105,10 @@ export class FullCopy implements Placement {
     return this.copy.run(sender, now, dispatch);
   }
 
+  runOn(_copy: Copy, _now: Now, work: () => Output[]): Output[] {
+    return work();
+  }
+
   *write(input: WriteInput, now: Now): Steps<Output[]> {
     return this.copy.isFrozen ? rejectWhileLeaving(input.ticket) : yield* write(this.copy, input, now);
   }

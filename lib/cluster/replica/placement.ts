@@ -76,6 +76,7 @@ type NodeInputType =
   | "ping"
   | "report"
   | "tick"
+  | "shift"
   | "hand-over";
 
 export type DataInput = Exclude<Input, { readonly type: NodeInputType | "write" }>;
@@ -110,6 +111,8 @@ export interface Placement extends DataListener {
   readonly hasBackgroundWork: boolean;
   /** Nothing else changes the data between its steps. */
   write(input: WriteInput, now: Now): Steps<Output[]>;
+  /** Runs work on one of `copies`, and turns its outputs into those of the node. */
+  runOn(copy: Copy, now: Now, work: () => Output[]): Output[];
   onInput(input: DataInput, now: Now): Output[];
   onMessage(message: DataMessage, from: string, now: Now): Output[];
   /** Called after the ping or pong has been handled, if its sender is a member that is up. */

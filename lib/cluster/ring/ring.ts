@@ -66,8 +66,12 @@ export class Ring implements Placement {
     const { node, repairs, comparisons, announcer } = this.#parts;
     const outputs = dispatch();
     // A client's request changes neither the table, nor a report, nor the state of a copy.
-    if (type === "write" || type === "read" || type === "holders" || node.members.hasLeft) return outputs;
+    if (type === "write" || type === "shift" || type === "read" || type === "holders" || node.members.hasLeft) return outputs;
     return [...outputs, ...this.#reconciler.run(now), ...repairs.startNext(now), ...comparisons.proceed(now), ...announcer.announce(now)];
+  }
+
+  runOn(copy: RingCopy, now: Now, work: () => Output[]): Output[] {
+    return this.#parts.copies.run(copy, now, work);
   }
 
   write(input: WriteInput, now: Now): Steps<Output[]> {

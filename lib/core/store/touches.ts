@@ -21,9 +21,10 @@ import type { Context } from "../data/context.ts";
 import { includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { isExpired, sameSiblings, dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { prefixEnd, DELETED, OVERWRITTEN, type EntryKey } from "../data/layout.ts";
+import { isMemberKey } from "../data/reserved-keys.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { concurrentHyperLogLogs } from "../policy/hyperloglog.ts";
-import { canMerge, show, mergesValues } from "../policy/policy.ts";
+import { asMergeable, canMerge, show, mergesValues } from "../policy/policy.ts";
 import { mergesByParts, policyHeld, policyOf } from "../policy/stored.ts";
 import { ttlOf, winningTtl } from "../data/ttl-version.ts";
 import type { Policies } from "../policy/names.ts";
@@ -372,6 +373,19 @@ export function withCopies(siblings: Siblings, observed: readonly Dot[]): readon
   const writes = [...observed, ...siblings.filter(({ dot }) => includesDot(observed, dot)).map(originalOf)];
   const copies = siblings.filter((sibling) => !includesDot(observed, sibling.dot) && includesDot(writes, originalOf(sibling)));
   return copies.length === 0 ? observed : [...observed, ...dotsOf(copies)];
+}
+
+/**
+ * Replaces each value with a copy that has the new expiry time and supersedes only that value. A touch therefore resolves no conflict.
+ *
+ * An unwrapped value whose new dot would make it count twice (such as a number that two nodes touch) is converted to the format of the key's
+ * merge policy.
+ */
+export function touchValues(here: TouchedStore, key: EntryKey, values: Siblings, expiresAtMs: number, nowMs: number): Change[] {
+  return byOriginal(values).map((touches) => {
+    const { contentType, value } = isMemberKey(key) ? touches[0]! : asMergeable(here.policies.of(key), touches[0]!);
+    return here.put(key, { contentType, value, expiresAtMs, observed: dotsOf(touches), isStored: true, touches }, nowMs);
+  });
 }
 
 /** Groups the copies of each write. */

@@ -10,6 +10,7 @@ export const DAY_MS = 24 * HOUR_MS;
 
 export const RING = { ring: { copies: 2, partitions: 4, dropRowsMax: 512 } };
 export const PRIMARY = { primary: { failoverMs: 3_000, hasSingleFailures: false } };
+export const VOTERS = { primary: { ...PRIMARY.primary, voters: [{ fromMs: 0, names: ["n1", "n2", "n3"] }] } };
 
 /** The simulator's checks leave such keys to their clients. */
 export function sessions(count: number, name = "s"): string[] {
@@ -58,6 +59,19 @@ export class SessionCluster extends VirtualCluster {
   async leap(ms: number, thenMs = 30_000): Promise<void> {
     this.world.events.leap(ms);
     await this.pass(thenMs);
+  }
+
+  /** The machines are off for `offMs`, and boot with clocks that are wrong by these offsets. */
+  async reboot(offsets: Readonly<Record<string, number>>, offMs = 0): Promise<void> {
+    this.stop(...Object.keys(offsets));
+    await this.leap(offMs, 2_000);
+    for (const [node, offsetMs] of Object.entries(offsets)) {
+      this.machine(node).clock.set(offsetMs);
+      this.machine(node).clock.reboot();
+    }
+    await this.start(...Object.keys(offsets));
+    // Otherwise a leap would come before the nodes have read their clocks.
+    await this.pass(100);
   }
 
   stop(...nodes: string[]): void {
