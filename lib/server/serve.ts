@@ -13,6 +13,7 @@ import { createSystemClock } from "../runtime/clock.ts";
 import { createLog } from "../runtime/log.ts";
 import { createSystemRandom } from "../runtime/random.ts";
 import { withCopies, type CopiedStorage } from "../storage/backup/online-copy.ts";
+import { featuresOf } from "../storage/folder.ts";
 import { openDiskStorage } from "../storage/disk.ts";
 import { withRecoveryAdvice } from "../storage/failure.ts";
 import { createMemoryStorage } from "../storage/memory/memory.ts";
@@ -105,7 +106,9 @@ export async function startOn(
     const modes = await loadModes(data, settled);
     const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, frozenMs, ...data, log });
     const backend = await openBackend?.({ address, log, keys: access.outgoing.keys });
-    return await assemble({ ...resources, agreedPlan, backend, id, storage, disk, data, policies, time, voters, dropped, modes }, settled);
+    const isLevelBehind = !hasFolder || !(await featuresOf(folder)).isLevelCurrent;
+    const opened = { agreedPlan, backend, id, storage, disk, data, policies, time, voters, dropped, modes, isLevelBehind };
+    return await assemble({ ...resources, ...opened }, settled);
   } catch (error) {
     access.stop();
     parts.notify("drain");

@@ -44,6 +44,8 @@ export interface PlannedNode {
   readonly replaces?: string;
   /** Its `--address`, if that does not lead to it. */
   readonly address?: string;
+  /** A process that starts before this time plays the last release (checks/upgrade.ts). Set it for all nodes, or for none. */
+  readonly upgradedMs?: number;
 }
 
 /** One shop creates carts, and another extends their TTLs. In the end the first adds items to them. */

@@ -1,8 +1,9 @@
-/** A cluster of the last release is upgraded node by node while clients write at every node, and one node goes back. */
+/** A cluster of the last release is upgraded node by node while clients write at every node, and one node goes back on the way. */
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { createClient, type Client } from "../../lib/client/sdk/client.ts";
+import { featuresOf } from "../../lib/storage/folder.ts";
 import { compared, someOf } from "../support/explained.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { createProcessCluster } from "../support/process-clusters.ts";
@@ -107,7 +108,7 @@ for (const [name, setUp] of Object.entries(SETUPS))
     const writers = clients.map((client, at) => new Writer(client, `writer${at}`));
     t.teardown(() => Promise.all(writers.map((writer) => writer.stop())).then(() => undefined));
 
-    for (const next of [today[1]!, today[0]!, today[2]!, released[1]!]) {
+    for (const next of [today[1]!, today[0]!, released[1]!, today[2]!, today[1]!]) {
       const at = nodes.findIndex(({ port }) => port === next.port);
       await nodes[at]!.end("SIGTERM");
       nodes[at] = next;
@@ -117,6 +118,8 @@ for (const [name, setUp] of Object.entries(SETUPS))
       await waitFor("writes at every node", () => writers.every(({ increments }, i) => increments >= wanted[i]!), { nodes });
     }
 
+    for (const { options } of today)
+      await waitFor("the new level", async () => (await featuresOf(options.folder!)).isLevelCurrent, { nodes });
     await Promise.all(writers.map((writer) => writer.stop()));
     await waitFor("equal hashes", async () => new Set(await Promise.all(clients.map((client) => client.hash()))).size === 1, { nodes });
     const sum = (field: "increments" | "rounds") => writers.reduce((all, writer) => all + writer[field], 0);

@@ -77,4 +77,11 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     find: "deadline === undefined || deadline.isSplit ||",
     replace: "deadline === undefined || !deadline.isSplit ||",
   },
+  {
+    name: "only members that are up hold the cluster level back",
+    plan: "rolling-upgrade",
+    file: "lib/cluster/membership/cluster-level.ts",
+    find: "filter(({ instance }) => !this.#upgraded.has(instance));",
+    replace: "filter(({ instance, member }) => member?.isUp === true && !this.#upgraded.has(instance));",
+  },
 ];

@@ -1,18 +1,12 @@
 /**
- * Stands between the transports and the node, and keeps out the nodes that are older than the last release. The node gets none of their
+ * Stands between the transports and the node, and keeps out the nodes that are older than the cluster level. The node gets none of their
  * messages, so a refused member is an ordinary dead member.
  */
 import type { Node } from "../../cluster/node/node.ts";
 import type { Log } from "../../core/ports.ts";
-import { LEVEL } from "../../core/wire/extras.ts";
 import { rowOf, type Message, type Ping } from "../../core/wire/message.ts";
 import { UnstatedLevels } from "../../core/wire/release-13.ts";
 import type { HttpTransport } from "../../net/transport/http.ts";
-
-const OLDEST = LEVEL - 1;
-
-/** The refused node logs this. */
-export const UPGRADE_THIS_NODE = `it works only with 0.${OLDEST}.0 or newer: upgrade this node`;
 
 /** A refusal is reported for this long after the node's last ping. */
 const REPORT_MS = 120_000;
@@ -50,6 +44,15 @@ export class ReleaseGate {
     this.#unstated.whenAsked(from, message, () => this.#receivePing(from, message, reply));
   }
 
+  /** The refused node logs this. */
+  get advice(): string {
+    return `it works only with 0.${this.#oldest}.0 or newer: upgrade this node`;
+  }
+
+  get #oldest(): number {
+    return this.#node.replica.members.level.value;
+  }
+
   /** Whether this process was refused before, and still is. */
   refusesAgain(ping: Ping): boolean {
     return this.#refusals.get(ping.name)?.instance === ping.instance && this.#whyRefused(ping) !== undefined;
@@ -69,18 +72,19 @@ export class ReleaseGate {
   /** A reply needs no check: requests go only to nodes whose pong has passed. */
   #receiveOther(from: string, message: Message, reply: Reply | undefined): void {
     const isReply = rowOf(message.kind).answer === undefined;
-    if (isReply || (message.extras?.level ?? this.#unstated.ofOther(message) ?? 0) >= OLDEST) this.#node.receive(from, message, reply);
+    if (isReply || (message.extras?.level ?? this.#unstated.ofOther(message) ?? 0) >= this.#oldest)
+      this.#node.receive(from, message, reply);
     else reply?.(undefined);
   }
 
   /** Also records the verdict, and logs a new refusal. */
   #whyRefused(ping: Ping): string | undefined {
     const { name, instance, extras } = ping;
-    if ((extras?.level ?? this.#unstated.ofPing(ping)) >= OLDEST) {
+    if ((extras?.level ?? this.#unstated.ofPing(ping)) >= this.#oldest) {
       this.#refusals.delete(name);
       return undefined;
     }
-    const why = `it runs a version before 0.${OLDEST}.0, which this node does not work with. Upgrade it, or forget it`;
+    const why = `it runs a version before 0.${this.#oldest}.0, which this node does not work with. Upgrade it, or forget it`;
     const text = `This node exchanges no data with ${name}: ${why}.`;
     if (this.#refusals.get(name)?.instance !== instance) this.#log.write("warn", text);
     this.#refusals.set(name, { instance, text, atMs: performance.now() });

@@ -48,7 +48,8 @@ export function createMaintenance({ node, plan, disk, fail, ...deps }: Maintenan
   const caughtUp = new CaughtUp(node.replica);
   const members = () =>
     node.replica.members.rows.flatMap(({ id, name, belongs }) => (belongs === "here" ? { id: formatIncarnation(id), name } : []));
-  const backups = createBackups({ ...deps, plan, heal, members, hasCaughtUp: () => caughtUp.isDone });
+  const isLevelCurrent = (): boolean => node.replica.members.level.isCurrent;
+  const backups = createBackups({ ...deps, plan, heal, members, isLevelCurrent, hasCaughtUp: () => caughtUp.isDone });
   const compactions = createCompactions({
     ...deps,
     disk,

@@ -6,6 +6,7 @@
 import type { Rest } from "../../core/pace.ts";
 import type { StorageChange } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import { LEVEL } from "../../core/wire/extras.ts";
 import { PARTITIONED_BACKUP, PieceWriter, UNPARTITIONED_BACKUP, type About } from "./backup-format.ts";
 import { nextRound } from "../next-round.ts";
 import type { CopiedStorage, RunningCopy } from "./online-copy.ts";
@@ -18,6 +19,8 @@ export interface BackupOptions {
   /** Stored in the file, for whoever restores it. */
   readonly warning?: string | undefined;
   readonly members?: () => NonNullable<About["members"]>;
+  /** Whether the cluster level is that of this release. It may rise while the backup runs. */
+  readonly isLevelCurrent?: () => boolean;
   /** Throws if the storage must not be copied. Called with each part, because the backup has the state at the last one. */
   readonly check?: () => void;
   /** Aborting it ends the backup with the signal's reason. */
@@ -51,6 +54,7 @@ export async function* backupOf(options: BackupOptions, writer = new PieceWriter
     stopping.throwIfAborted();
     yield await writer.rows(rows);
   }
+  if (options.isLevelCurrent?.() === true) yield writer.needs(LEVEL);
   yield writer.end();
 }
 
