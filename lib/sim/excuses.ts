@@ -20,7 +20,7 @@ export const EXCUSES = {
   "time-guessed": "A TTL or a lock can end early or late if it runs while a node guesses the time, as after a reboot.",
   "clocks-agree": "So it can if the clocks agree on another time, and the cluster follows them.",
   "time-delayed": "A node that took its time from a delayed message can be off by that delay.",
-  "removal-waits": "Expired values can stay on the disk until the time is confirmed, or while a site's hubs are full.",
+  "removal-waits": "Expired values can stay on the disk until the time is confirmed and shared, or while a site's hubs are full.",
 
   // Primaries and voters
   "majority-lost": "Acknowledged writes can be lost, and unanswered ones can appear in part, if a majority of the voters lose their disks",

@@ -219,7 +219,7 @@ const operations: readonly Mutant[] = [
   },
   {
     name: "a touch resolves conflicts",
-    file: "lib/cluster/replica/operations.ts",
+    file: "lib/core/store/touches.ts",
     find: "observed: dotsOf(touches), isStored: true, touches }",
     replace: "observed: touches.length > 0 ? undefined : dotsOf(touches), isStored: true, touches }",
   },

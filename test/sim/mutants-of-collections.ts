@@ -46,8 +46,8 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "collections: a deletion leaves the members",
     file: "lib/core/collections/writer.ts",
-    find: "this.removeSeen(() => true);",
-    replace: "this.removeSeen(() => false);",
+    find: "this.#removeAll(() => true);",
+    replace: "this.#removeAll(() => false);",
   },
   {
     name: "collections: adding a member that is present writes nothing",
@@ -105,13 +105,18 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "collection laws: the sweep removes a spared generation",
     laws: true,
-    file: "lib/cluster/expiry/collection-sweep.ts",
-    find: "if (state.hasPartlyExpired) return writer.removeExpired(state);",
-    replace: "",
+    file: "lib/core/collections/writer.ts",
+    find: "if (state.hasExpired && summary.renewed === undefined)",
+    replace: "if (summary.renewed === undefined)",
   },
   ...[
     ["a deadline hides a whole value that was written after it", "collections/state.ts", " || this.base !== undefined);", ");"],
-    ["the removal of a deadline shows the whole value that it had ended", "collections/writer.ts", "this.removeOwnValue(expiredBase);", ""],
+    [
+      "the removal of a deadline shows the whole value that it had ended",
+      "collections/writer.ts",
+      "this.removeOwnValue(state.expiredBase);",
+      "",
+    ],
     ["a copy of a deleted whole value is kept for its parts", "store/touches.ts", "showsCopies && !outlived.every(isEnded)", "showsCopies"],
   ].map(([name, file, find, replace]) => ({
     name: `collection laws: ${name}`,

@@ -84,4 +84,24 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     find: "filter(({ instance }) => !this.#upgraded.has(instance));",
     replace: "filter(({ instance, member }) => member?.isUp === true && !this.#upgraded.has(instance));",
   },
+  {
+    name: "a write to an expired collection removes its members without proof",
+    file: "lib/cluster/replica/copy.ts",
+    find: "level.isCurrent && !this.#proof.isProven(lifetime);",
+    replace: "!level.isCurrent && !this.#proof.isProven(lifetime);",
+  },
+  {
+    name: "no extension voids a renewal",
+    laws: "expiry",
+    file: "lib/core/collections/deadline.ts",
+    find: "term.version > 0 && creationOf(term).ms <",
+    replace: "term.version < 0 && creationOf(term).ms <",
+  },
+  {
+    name: "a new TTL replaces the renewals",
+    laws: "expiry",
+    file: "lib/core/collections/writer.ts",
+    find: "expiresAtMs: 0, observed: withoutRenewals(held) });",
+    replace: "expiresAtMs: 0, observed: dotsOf(held) });",
+  },
 ];

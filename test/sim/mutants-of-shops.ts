@@ -39,18 +39,6 @@ export const SHOP_MUTANTS: readonly Mutant[] = [
     replace: 'if (joins && belongs === "left"',
   },
   {
-    name: "shops: a spoke starts an expired hash afresh without asking its hub",
-    file: "lib/cluster/replica/copy.ts",
-    find: "(member.isHub === true || this.#horizons.lagsBehind(member, now))",
-    replace: "this.#horizons.lagsBehind(member, now)",
-  },
-  {
-    name: "shops: a hub answers for a deadline without asking a spoke that has just returned",
-    file: "lib/cluster/node/extension-fetch.ts",
-    find: "sender?.isSpoke === true ?",
-    replace: "sender?.isHub === true ?",
-  },
-  {
     name: "shops: a hub leaves the expired collections to their writers",
     file: "lib/cluster/expiry/collection-sweep.ts",
     find: " || (hasPaused && this.#hasSpokes())",

@@ -42,7 +42,7 @@ export class Placement {
     if (applied instanceof Error) throw applied;
     if (applied === undefined) return [];
     this.#note(at, applied.gone);
-    return "counter" in applied.dots ? [applied.dots] : applied.dots;
+    return [applied.dots ?? []].flat();
   }
 
   put(at: number, value: unknown, more: Partial<LocalWrite> = {}): readonly Dot[] {

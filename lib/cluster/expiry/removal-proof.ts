@@ -10,6 +10,8 @@
  *   its last contact   was before the collection was created (membership/contacts.ts). So a dead member keeps only the collections
  *                      that existed when it died
  */
+import { deadlineKey } from "../../core/collections/entries.ts";
+import type { Lifetime } from "../../core/collections/renewals.ts";
 import { MEMBERS } from "../../core/data/reserved-keys.ts";
 import { hashOfDots } from "../../core/data/condition.ts";
 import type { Dot } from "../../core/data/dot.ts";
@@ -23,12 +25,6 @@ import { ANSWER_DOTS_MAX, type HolderTimes, type RemovalAnswer, type RemovalQues
 import type { ReadAnswer } from "../../core/wire/message.ts";
 import type { Contacts, Holder } from "../membership/contacts.ts";
 import { TIME_ERROR_MS, type Horizons } from "./horizons.ts";
-
-/** When a collection was created, and the time until which other nodes may have written to it. */
-export interface Lifetime {
-  readonly beganMs: number;
-  readonly endedMs: number;
-}
 
 export interface RemovalProofDeps {
   readonly store: Store;
@@ -83,6 +79,12 @@ export class RemovalProof {
     return [...holders.map((holder) => this.#timesOf(holder)), ...others];
   }
 
+  /** Without asking anybody. */
+  isProven(lifetime: Lifetime): boolean {
+    const times = this.holders.map(({ id, name, contactMs }) => ({ id, name, contactMs, horizonMs: this.#deps.horizons.of(id) }));
+    return whoMayHold(times, lifetime) === undefined;
+  }
+
   hasUnseenWrites(key: EntryKey): boolean {
     return this.#round.unseen.has(key);
   }
@@ -103,7 +105,8 @@ export class RemovalProof {
     const differing = new Map<EntryKey, readonly Dot[]>();
     let dotsLeft = ANSWER_DOTS_MAX;
     for (const [key, hash] of question) {
-      const vector = hash === hashOf(store, key) ? [] : vectorOf(store, key);
+      // The hash does not cover what renewals hide.
+      const vector = hash === hashOf(store, key) && !store.collections.isRenewed(key) ? [] : vectorOf(store, key);
       if (vector.length === 0) continue;
       dotsLeft -= vector.length;
       differing.set(key, dotsLeft < 0 ? [] : vector);
@@ -174,6 +177,10 @@ function hashOf(store: Store, key: EntryKey): string {
 
 /** Covers the dots of the members, the deadline and the key's own values. */
 function vectorOf(store: Store, key: EntryKey): Dot[] {
-  const writers = store.collections.summaryOf(key)?.writers ?? [];
-  return [...Array.from(writers, ([incarnation, { highest }]) => ({ incarnation, counter: highest })), ...dotsOf(store.read(key))];
+  const { writers = [], renewed } = store.collections.summaryOf(key) ?? {};
+  const shown = [...Array.from(writers, ([incarnation, { highest }]) => ({ incarnation, counter: highest })), ...dotsOf(store.read(key))];
+  const hidden = renewed && store.collections.hiddenOf(key);
+  if (hidden === undefined) return shown;
+  const last = Array.from(hidden.incarnations(), (incarnation) => ({ incarnation, counter: hidden.highest(incarnation) }));
+  return [...shown, ...last, ...dotsOf(store.read(deadlineKey(key)))];
 }

@@ -1,6 +1,8 @@
 /**
- * A write to an expired collection starts a new one, and deletes the old members on all nodes. A node that has not caught up may only lack
- * an extension of the TTL, so it first asks the peers that are up for the deadline entry.
+ * Only for a cluster whose level is still that of 0.13.0. The next release deletes this file, and follows the compiler's errors.
+ *
+ * There, a write to an expired collection cannot leave a renewal, and deletes the old members on all nodes. A node that has not caught up
+ * may only lack an extension of the TTL, so it first asks the peers that are up for the deadline entry.
  */
 import { sharesGeneration } from "../../core/collections/deadline.ts";
 import { deadlineKey } from "../../core/collections/entries.ts";
@@ -25,6 +27,7 @@ const LANES = 8;
 export interface ExtensionFetchDeps {
   readonly placement: Pick<Placement, "copyOf">;
   readonly membership: Pick<Replica["membership"], "findNode">;
+  readonly level: { readonly isCurrent: boolean };
   readonly clock: Clock;
   readonly fetch: (key: EntryKey, fetch: Fetch) => Promise<unknown>;
   readonly later?: ((afterMs: number, task: () => void) => void) | undefined;
@@ -79,6 +82,7 @@ export class ExtensionFetch {
   }
 
   #peersToAsk(key: EntryKey): readonly string[] {
+    if (this.#deps.level.isCurrent) return NO_PEERS;
     const copy = this.#deps.placement.copyOf(key);
     if (copy === undefined || !copy.store.collections.has(key) || copy.store.history !== undefined) return NO_PEERS;
     const now = this.#deps.clock.now();

@@ -24,7 +24,7 @@ export const BATCH_INPUTS_MAX = 1_024;
 
 const BATCH_OPERATIONS_MAX = 8_192;
 
-/** Encoding this many rows blocks the event loop for about 8 ms. */
+/** Encoding this many rows blocks the event loop for about 8 ms. A large value counts as several rows, which limits a batch to about 64 MB. */
 const BATCH_ROWS_MAX = 8_192;
 
 export class WriteBatch {

@@ -114,9 +114,17 @@ function positionOf(id: string): number {
   return Math.min(position, Number.MAX_SAFE_INTEGER);
 }
 
-export function endsWith(ends: Ends, id: string): Ends {
+/** `ends`: undefined for the first element. */
+export function endsWith(ends: Ends | undefined, id: string): Ends {
   const position = positionOf(id);
-  return { low: Math.min(ends.low, position), high: Math.max(ends.high, position) };
+  return { low: Math.min(ends?.low ?? position, position), high: Math.max(ends?.high ?? position, position) };
+}
+
+/** The part of a range of ids in which a list with these ends can have elements. */
+export function withinEnds({ low, high }: Ends, from: string, to: string): readonly [from: string, to: string] {
+  const first = low > 0 ? digitsOf(low - 1, POSITION_DIGITS) : "";
+  const last = high < Number.MAX_SAFE_INTEGER ? digitsOf(high + 1, POSITION_DIGITS) : END;
+  return [from > first ? from : first, to < last ? to : last];
 }
 
 /** An id between two others. Throws `too-large`, but not before 1,500 insertions into one gap. */

@@ -13,8 +13,10 @@ import type { CollectionType } from "../interface/collections.ts";
 import { writesMergedIn } from "../policy/stored.ts";
 import type { Removal } from "../store/removals.ts";
 import type { Store } from "../store/store.ts";
+import { termsIn } from "./deadline.ts";
 import { unlessCleared } from "./derived.ts";
-import { memberIn, memberKey, placeOf } from "./entries.ts";
+import { deadlineKey, memberIn, memberKey, placeOf } from "./entries.ts";
+import { unlessHidden } from "./renewals.ts";
 import type { Held } from "./source.ts";
 import type { KeyState } from "./state.ts";
 
@@ -142,7 +144,10 @@ export class SinceRead {
     const { collections } = this.#store;
     const { key } = this.#state;
     const cleared = collections.clearingOf(key)?.seen;
-    for (const [, siblings] of collections.entriesUnder(membersPrefix(key)))
-      yield* dotsOf(unlessCleared(siblings, cleared)).filter(this.hasSeen);
+    const hidden = this.#state.summary?.renewed && collections.hiddenOf(key);
+    for (const [entry, siblings] of collections.entriesUnder(membersPrefix(key))) {
+      const shown = entry === deadlineKey(key) ? termsIn(siblings) : unlessHidden(siblings, hidden);
+      yield* dotsOf(unlessCleared(shown, cleared)).filter(this.hasSeen);
+    }
   }
 }

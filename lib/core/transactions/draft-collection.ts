@@ -61,6 +61,8 @@ export class DraftedCollection {
       this.#changes.push(change);
     }
     if (setsTtl(operation)) this.setTtl(operation.ttlMs, nowMs);
+    // The TTL ends with the last member.
+    if (this.#source.count === 0 && this.#expiry.expiresAtMs !== 0) this.setTtl(undefined, nowMs);
   }
 
   setTtl(ttlMs: number | undefined, nowMs: number): void {

@@ -44,18 +44,13 @@ function hasFirstItem({ running }: Machine, key: string): boolean {
 function playCarts(world: World, machines: ReadonlyMap<string, Machine>, carts: PlannedCarts): () => void {
   const { events, plan } = world;
   const [creator, extender] = [machines.get(carts.creator)!, machines.get(carts.extender)!];
-  const hubs = [...machines.values()].slice(0, plan.hubs);
   const extended = new Set<string>();
   const unchanged = [...CARTS];
   const extend = (key: string): void => {
     if (hasFirstItem(extender, key)) write(extender, { key, value: undefined, touch: true, ttlMs: EXTENDED_MS }, () => extended.add(key));
   };
-  // A node that is cut off from the extension would rightly start a new cart.
-  const reaches = ({ running }: Machine, { name }: Machine) =>
-    running?.node.replica.membership.peers().some((member) => member.name === name && member.isUp) === true;
   const addItem = (): void => {
-    const isLinked = hubs.every((hub) => reaches(hub, extender) && reaches(hub, creator) && reaches(creator, hub));
-    if (isLinked && unchanged.length > 1) write(creator, setField(unchanged.pop()!, "second"));
+    if (unchanged.length > 1) write(creator, setField(unchanged.pop()!, "second"));
   };
   events.at(carts.createdMs, () => CARTS.forEach((key) => write(creator, setField(key, "first", CART_TTL_MS))));
   events.at(carts.extendedMs, () => CARTS.forEach(extend));

@@ -17,13 +17,21 @@ export function sessions(count: number, name = "s"): string[] {
   return keys(count, `sliding/${name}`);
 }
 
+/** The cluster level never rises, so a write to an expired collection asks the peers instead of leaving a renewal. */
+export function belowLevel(nodes: readonly PlannedNode[]): PlannedNode[] {
+  return nodes.map((node) => ({ ...node, upgradedMs: Infinity }));
+}
+
 export function setField(key: string, name: string, ttlMs?: number): KvOperation {
   const changes = [{ kind: "set", name: Buffer.from(name), value: Buffer.from("1") }] as const;
   return { key, value: undefined, ttlMs, collection: { type: "hash", changes } };
 }
 
 export class SessionCluster extends VirtualCluster {
-  static async started(nodes: readonly PlannedNode[], mode: Pick<Plan, "ring" | "primary"> = {}): Promise<SessionCluster> {
+  static async started(
+    nodes: readonly PlannedNode[],
+    mode: Partial<Pick<Plan, "ring" | "primary" | "settings">> = {},
+  ): Promise<SessionCluster> {
     const cluster = new SessionCluster(nodes, mode);
     for (const { name } of nodes) cluster.machine(name).disk.refusedBytes = 1;
     await cluster.start(...nodes.map(({ name }) => name));

@@ -4,19 +4,19 @@ import { SHARED_ADDRESS } from "../../../lib/sim/generate/shops.ts";
 import { starOf } from "../../../lib/sim/generate/star.ts";
 import { longTestIf } from "../../support/long.ts";
 import { joining } from "../../support/virtual-cluster.ts";
-import { DAY_MS, HOUR_MS, MINUTE_MS, SessionCluster, sessions, setField } from "./sessions.ts";
+import { belowLevel, DAY_MS, HOUR_MS, MINUTE_MS, SessionCluster, sessions, setField } from "./sessions.ts";
 
 const CARTS = sessions(4);
 const LONG_MS = 100 * DAY_MS;
 const SHOPS = ["s1", "s2", "s3"];
 
 /** The hubs h1 and h2, and shops that share an address. Only the first `running` shops are started. `id`: the `--id` of them all. */
-async function started(hubCount: number, running = SHOPS.length, id?: string) {
+async function started(hubCount: number, running = SHOPS.length, id?: string, isLevelBehind = false) {
   const hubs = ["h1", "h2"].slice(0, hubCount);
   const { nodes, nat } = starOf([...hubs, ...SHOPS], hubCount);
   const links = [...nat.links, ...nodes.map(({ name }) => [name, SHARED_ADDRESS] as const)];
   const shared = nodes.map((node) => (node.joins === true ? { ...node, address: SHARED_ADDRESS, ...(id && { replaces: id }) } : node));
-  const cluster = new SessionCluster(shared, { faults: [{ ...nat, links }] });
+  const cluster = new SessionCluster(isLevelBehind ? belowLevel(shared) : shared, { faults: [{ ...nat, links }] });
   cluster.world.clusterName = "shops";
   await cluster.start(...hubs, ...SHOPS.slice(0, running));
   await cluster.pass(25_000);
@@ -109,8 +109,8 @@ for (const count of [1, 2]) {
     ["the hub", true],
     ["the shop that has returned", false],
   ] as const)
-    testIt(`a write at another shop keeps the items of a cart whose extension is only at ${where}`, async (t) => {
-      const { cluster, hubs } = await started(count, 2);
+    testIt(`below the level, a write at another shop keeps a cart whose extension is only at ${where}`, async (t) => {
+      const { cluster, hubs } = await started(count, 2, undefined, true);
       await cluster.create("s1", CARTS, 30 * MINUTE_MS);
       const heal = cluster.isolate("s2");
       await cluster.extend("s2", CARTS, LONG_MS);
@@ -169,8 +169,8 @@ test.serial("a hub frees the hashes that a repair brings it after their deadline
   t.deepEqual(cluster.stored(CARTS), []);
 });
 
-test.serial("a shop asks its hub once before it starts an expired hash afresh, and never for a live or a new one", async (t) => {
-  const { cluster } = await started(1, 2);
+test.serial("below the level, a shop asks its hub once about an expired hash, and never about a live or a new one", async (t) => {
+  const { cluster } = await started(1, 2, undefined, true);
   const [live, expired, fresh] = CARTS as [string, string, string];
   await cluster.create("s1", [live], HOUR_MS);
   await cluster.create("s1", [expired], 100);
@@ -181,8 +181,8 @@ test.serial("a shop asks its hub once before it starts an expired hash afresh, a
   t.deepEqual([asked(), cluster.fieldsAt("s1", expired)], [[1, 0], ["new"]]);
 });
 
-test.serial("a burst of writes at a shop keeps every cart, and without an answer sends only a few questions", async (t) => {
-  const { cluster } = await started(1, 2);
+test.serial("below the level, a burst of writes keeps every cart, and without an answer sends only a few questions", async (t) => {
+  const { cluster } = await started(1, 2, undefined, true);
   const [kept, lapsed] = [sessions(100, "kept"), sessions(100, "lapsed")];
   await cluster.create("s1", kept, 30 * MINUTE_MS);
   const heal = cluster.isolate("s2");

@@ -2,7 +2,7 @@
 import test from "ava";
 import { encodeFields, recordName } from "../../../lib/core/collections/stream-records.ts";
 import { joining, listing } from "../../support/virtual-cluster.ts";
-import { DAY_MS, HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster, sessions, setField } from "./sessions.ts";
+import { belowLevel, DAY_MS, HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster, sessions, setField } from "./sessions.ts";
 
 const KEYS = sessions(8);
 const LONG_MS = 100 * DAY_MS;
@@ -181,9 +181,11 @@ test("a value whose first TTL a node has missed survives there, although another
   t.deepEqual(cluster.missing([key]), []);
 });
 
+// The remaining tests are those of lib/cluster/node/extension-fetch.ts, and go with that file.
+
 /** n3 is up and has met its peers, but has not repaired yet. */
 async function beforeRepair(meanwhile: (cluster: SessionCluster) => Promise<void>): Promise<SessionCluster> {
-  const cluster = await SessionCluster.started(listing(3));
+  const cluster = await SessionCluster.started(belowLevel(listing(3)));
   await cluster.create("n1", KEYS, 5 * MINUTE_MS);
   cluster.stop("n3");
   await meanwhile(cluster);
@@ -217,7 +219,7 @@ test("such a write starts afresh after two seconds without an answer", async (t)
 });
 
 test("a node that was paused asks too", async (t) => {
-  const cluster = await SessionCluster.started(listing(2));
+  const cluster = await SessionCluster.started(belowLevel(listing(2)));
   await cluster.create("n1", KEYS, 40_000);
   const heal = cluster.isolate("n2");
   cluster.machine("n2").pause(cluster.world.events.nowMs + MINUTE_MS);
@@ -230,7 +232,7 @@ test("a node that was paused asks too", async (t) => {
 });
 
 test("a node that was paused while it waited for a pong asks too", async (t) => {
-  const cluster = await SessionCluster.started(listing(2));
+  const cluster = await SessionCluster.started(belowLevel(listing(2)));
   await cluster.create("n1", KEYS, 40_000);
   const machine = cluster.machine("n2");
   const heal = cluster.isolate("n2");
@@ -247,7 +249,7 @@ test("a node that was paused while it waited for a pong asks too", async (t) => 
 });
 
 test("a node with streams answers one that was paused until it became dormant", async (t) => {
-  const [unlisting, listed] = listing(2);
+  const [unlisting, listed] = belowLevel(listing(2));
   const cluster = await SessionCluster.started([{ ...unlisting!, peers: [] }, listed!]);
   const record = {
     kind: "set",
@@ -268,7 +270,7 @@ test("a node with streams answers one that was paused until it became dormant", 
 });
 
 test("a node that has caught up writes to an expired hash without asking, also under steady writes", async (t) => {
-  const cluster = await SessionCluster.started(listing(3));
+  const cluster = await SessionCluster.started(belowLevel(listing(3)));
   cluster.keepWriting(40_000);
   await cluster.create("n1", KEYS, 30_000);
   await cluster.until("the first hash to expire", () => cluster.kv("n2").get(KEYS[0]!) === undefined, 100);

@@ -1,9 +1,10 @@
 /** The cluster level rises when the last member has been upgraded, and no earlier. */
 import test from "ava";
 import { ClusterLevel } from "../../../lib/cluster/membership/cluster-level.ts";
+import type { Message } from "../../../lib/core/wire/message.ts";
 import { starOf } from "../../../lib/sim/generate/star.ts";
 import type { Plan, PlannedNode } from "../../../lib/sim/plan.ts";
-import { longTest } from "../../support/long.ts";
+import { longTestIf } from "../../support/long.ts";
 import { joining, listing, VirtualCluster } from "../../support/virtual-cluster.ts";
 
 const UPGRADE_MS = 20_000;
@@ -34,14 +35,14 @@ const behindAt = (cluster: VirtualCluster, name: string): string[] =>
 
 const star = starOf(["hub", "s1", "s2"], 1);
 
-for (const [name, nodes, mode, run] of [
-  ["the default mode", listing(3), {}, test],
-  ["a ring", listing(3), { ring: { copies: 2, partitions: 4, dropRowsMax: 512 } }, test],
-  ["a primary", listing(3), { primary: { failoverMs: 3_000, hasSingleFailures: false } }, test],
-  ["a star", star.nodes, { faults: [star.nat] }, test],
-  ["20 nodes, which each hear only a few", listing(20), {}, longTest],
+for (const [name, nodes, mode] of [
+  ["the default mode", listing(3), {}],
+  ["a ring", listing(3), { ring: { copies: 2, partitions: 4, dropRowsMax: 512 } }],
+  ["a primary", listing(3), { primary: { failoverMs: 3_000, hasSingleFailures: false } }],
+  ["a star", star.nodes, { faults: [star.nat] }],
+  ["20 nodes, which each hear only a few", listing(20), {}],
 ] as const)
-  run(`${name}: the level rises with the last upgrade`, async (t) => {
+  longTestIf(nodes.length > 3)(`${name}: the level rises with the last upgrade`, async (t) => {
     const cluster = await oldCluster(nodes, mode);
     const names = nodes.map((node) => node.name);
     await upgrade(cluster, names.slice(0, -1));
@@ -78,9 +79,9 @@ test("a node adopts the level from the answer to its request", (t) => {
   const deps = { self: { instance: "instance" }, members: () => [] };
   const [risen, behind] = [new ClusterLevel(deps, true), new ClusterLevel(deps, false)];
   const request = { kind: "read-request", exchange: 1, key: "k", held: [], extras: { level: risen.value } } as const;
-  const [asked] = behind.withLevel([{ type: "send", to: "n1", message: request }], undefined) as [{ message: typeof request }];
+  const [asked] = behind.withLevel([{ type: "send", to: "n1", message: request }], undefined) as { message: Message }[];
   const answer = { type: "reply", message: { kind: "push-ack", exchange: 1, accepted: true } } as const;
   t.deepEqual(risen.withLevel([answer], request), [answer]);
-  behind.onMessage((risen.withLevel([answer], asked.message)[0] as typeof answer).message);
+  behind.onMessage((risen.withLevel([answer], asked!.message)[0] as typeof answer).message);
   t.deepEqual([behind.isCurrent, behind.takeUnsaved(), behind.takeUnsaved()], [true, true, false]);
 });
