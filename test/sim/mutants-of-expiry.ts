@@ -67,13 +67,13 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a step of the time shifts no string's deadline",
-    file: "lib/cluster/expiry/shift.ts",
+    file: "lib/cluster/replica/deadline-shift.ts",
     find: "values, atMs + byMs, fromMs)",
     replace: "values, atMs + 0 * byMs, fromMs)",
   },
   {
     name: "a step of the time shifts no collection's deadline",
-    file: "lib/cluster/expiry/shift.ts",
+    file: "lib/cluster/replica/deadline-shift.ts",
     find: "deadline === undefined || deadline.isSplit ||",
     replace: "deadline === undefined || !deadline.isSplit ||",
   },

@@ -64,7 +64,7 @@ export class ClusterLevel {
 
   /** Requests and pongs name the sender's release already. Other replies need it only if the sender of `request` has yet to rise. */
   withLevel(outputs: Output[], request: Message | undefined): Output[] {
-    if (this.#isCurrent && (request === undefined || clusterLevelIn(request.extras) >= LEVEL)) return outputs;
+    if (this.#isCurrent && request?.extras?.upgraded === undefined) return outputs;
     return outputs.map((output) => {
       if (output.type !== "send" && output.type !== "reply") return output;
       const { message } = output;

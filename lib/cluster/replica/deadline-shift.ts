@@ -25,8 +25,8 @@ import { hasIncarnationCapacity } from "../../core/store/capacity.ts";
 import type { Store } from "../../core/store/store.ts";
 import { touchValues } from "../../core/store/touches.ts";
 import type { Pusher } from "../push/pusher.ts";
-import type { Operation } from "../replica/input.ts";
-import type { WriteInput } from "../replica/write.ts";
+import type { Operation } from "./input.ts";
+import type { WriteInput } from "./write.ts";
 
 export interface TimeStep {
   /** The present by the time before the step. */
