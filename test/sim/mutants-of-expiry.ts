@@ -78,13 +78,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     replace: "deadline === undefined || !deadline.isSplit ||",
   },
   {
-    name: "only members that are up hold the cluster level back",
-    plan: "rolling-upgrade",
-    file: "lib/cluster/membership/cluster-level.ts",
-    find: "filter(({ instance }) => !this.#upgraded.has(instance));",
-    replace: "filter(({ instance, member }) => member?.isUp === true && !this.#upgraded.has(instance));",
-  },
-  {
     name: "a write to an expired collection removes its members without proof",
     file: "lib/cluster/replica/copy.ts",
     find: "level.isCurrent && !this.#proof.isProven(lifetime);",
@@ -103,5 +96,11 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     file: "lib/core/collections/writer.ts",
     find: "expiresAtMs: 0, observed: withoutRenewals(held) });",
     replace: "expiresAtMs: 0, observed: dotsOf(held) });",
+  },
+  {
+    name: "a hub saves its horizons as if its spokes had just called",
+    file: "lib/cluster/expiry/horizons.ts",
+    find: "this.#horizons.set(id, { ms, version });",
+    replace: "this.#horizons.set(id, { ms: Infinity, version });",
   },
 ];

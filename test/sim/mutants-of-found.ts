@@ -380,6 +380,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     find: 'this.onEndedDots([originalOf(value)], "deleted", nowMs)',
     replace: "this.#deleted.add(key, value.stamp)",
   },
+  {
+    plan: "rolling-upgrade",
+    name: "only members that are up hold the cluster level back",
+    file: "lib/cluster/membership/cluster-level.ts",
+    find: "filter(({ instance }) => !this.#upgraded.has(instance));",
+    replace: "filter(({ instance, member }) => member?.isUp === true && !this.#upgraded.has(instance));",
+  },
 ];
 
 export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));

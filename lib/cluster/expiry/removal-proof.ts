@@ -35,9 +35,15 @@ export interface RemovalProofDeps {
   readonly timeoutMs: number;
 }
 
+/** A peer's answers count only together, because what it says of the time applies to all keys of the round. */
+interface Asked extends Holder {
+  readonly unanswered: Set<number>;
+  readonly answers: RemovalAnswer[];
+}
+
 interface Round {
-  /** The peers that have not answered yet, by address. */
-  readonly pending: Map<string, Holder & { readonly exchange: number }>;
+  /** The peers that have not answered every question yet, by address. */
+  readonly pending: Map<string, Asked>;
   readonly deadlineMs: number;
   /** What the answers say about each node, by id. */
   readonly told: Map<string, HolderTimes>;
@@ -89,15 +95,29 @@ export class RemovalProof {
     return this.#round.unseen.has(key);
   }
 
-  /** Starts a round, which ends when `isWaiting` is false. */
-  ask(keys: readonly EntryKey[], { monotonicMs }: Now): Output[] {
+  /** Whether the last round has ended so early that one of twice the size would end in time too. */
+  hasTimeToSpare({ monotonicMs }: Now): boolean {
+    return this.#round.deadlineMs - monotonicMs > this.#deps.timeoutMs / 2;
+  }
+
+  /** Starts a round with one question for each list of keys. It ends when `isWaiting` is false. */
+  ask(lists: readonly (readonly EntryKey[])[], { monotonicMs }: Now): Output[] {
     const { store, nextExchange, timeoutMs } = this.#deps;
     const asked = this.holders.filter((holder) => this.#isAsked(holder));
-    const pending = new Map(asked.map((holder) => [holder.member!.address, { ...holder, exchange: nextExchange() }]));
-    const removalQuestion = new Map(asked.length === 0 ? [] : keys.map((key) => [key, hashOf(store, key)]));
+    const pending = new Map(
+      asked.map((holder): [string, Asked] => [holder.member!.address, { ...holder, unanswered: new Set(), answers: [] }]),
+    );
     this.#round = { pending, deadlineMs: monotonicMs + timeoutMs, told: new Map(), unseen: new Set() };
-    const request = { kind: "read-request", key: NO_KEY, held: [], extras: { removalQuestion } } as const;
-    return Array.from(pending, ([to, { exchange }]) => ({ type: "send", to, message: { ...request, exchange } }));
+    const outputs: Output[] = [];
+    for (const keys of asked.length === 0 ? [] : lists) {
+      const extras = { removalQuestion: new Map(keys.map((key) => [key, hashOf(store, key)])) };
+      for (const [to, { unanswered }] of pending) {
+        const exchange = nextExchange();
+        unanswered.add(exchange);
+        outputs.push({ type: "send", to, message: { kind: "read-request", key: NO_KEY, held: [], extras, exchange } });
+      }
+    }
+    return outputs;
   }
 
   answer(exchange: number, question: RemovalQuestion, sender: string | undefined, { wallMs }: Now): Output[] {
@@ -120,10 +140,11 @@ export class RemovalProof {
   /** Returns false if the answer is not to this round. */
   onAnswer(from: string, { exchange, extras }: ReadAnswer, now: Now): boolean {
     const asked = this.#round.pending.get(from);
-    if (asked?.exchange !== exchange) return false;
-    if (extras?.removalAnswer === undefined) this.#silent.add(asked.id);
-    else this.#record(asked, extras.removalAnswer, now);
-    return this.#round.pending.delete(from);
+    if (asked?.unanswered.delete(exchange) !== true) return false;
+    if (extras?.removalAnswer === undefined) this.onPeerFailed(from);
+    else asked.answers.push(extras.removalAnswer);
+    if (asked.unanswered.size === 0 && this.#round.pending.has(from)) this.#record(from, asked, now);
+    return true;
   }
 
   onPeerFailed(peer: string): void {
@@ -144,13 +165,16 @@ export class RemovalProof {
     return member?.isUp === true && !this.#silent.has(id);
   }
 
-  #record({ id, name }: Holder, { atMs, differing, holders }: RemovalAnswer, { wallMs }: Now): void {
-    const { told, unseen } = this.#round;
+  #record(from: string, { id, name, answers }: Asked, { wallMs }: Now): void {
+    const { pending, told, unseen } = this.#round;
     const { context } = this.#deps.store;
-    for (const [key, vector] of differing)
+    pending.delete(from);
+    for (const [key, vector] of answers.flatMap(({ differing }) => [...differing]))
       if (vector.length === 0 || vector.some(({ incarnation, counter }) => context.contiguous(incarnation) < counter)) unseen.add(key);
-    const sender = { id, name, contactMs: wallMs, horizonMs: Math.min(atMs, wallMs) - TIME_ERROR_MS };
-    for (const times of [sender, ...holders]) told.set(times.id, latestOf(times, told.get(times.id)));
+    const sender = { id, name, contactMs: wallMs, horizonMs: Math.min(wallMs, ...answers.map(({ atMs }) => atMs)) - TIME_ERROR_MS };
+    const horizonsOf = (other: string) => answers.map(({ holders }) => holders.find((one) => one.id === other)?.horizonMs ?? 0);
+    const others = answers.flatMap(({ holders }) => holders.map((one) => ({ ...one, horizonMs: Math.min(...horizonsOf(one.id)) })));
+    for (const times of [sender, ...others]) told.set(times.id, latestOf(times, told.get(times.id)));
   }
 
   #timesOf({ id, name, contactMs }: Holder): HolderTimes {

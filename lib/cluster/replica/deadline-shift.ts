@@ -26,13 +26,8 @@ import type { Store } from "../../core/store/store.ts";
 import { touchValues } from "../../core/store/touches.ts";
 import type { Pusher } from "../push/pusher.ts";
 import type { Operation } from "./input.ts";
+import type { TimeStep } from "./time-exchange.ts";
 import type { WriteInput } from "./write.ts";
-
-export interface TimeStep {
-  /** The present by the time before the step. */
-  readonly fromMs: number;
-  readonly byMs: number;
-}
 
 /** A slice reads this many rows of an index, and ends early once it has changed this many bytes. */
 const SLICE_ROWS = 256;

@@ -30,6 +30,7 @@ import {
   ENTRY,
   entryAt,
   EXPIRY,
+  HORIZONS,
   INDEX,
   indexAt,
   keyOfRow,
@@ -71,6 +72,8 @@ export async function openStore(storage: Storage, options: StoreOptions): Promis
   let loaded = await load(storage, options, isRescued);
   const rebuilt = loaded.problem;
   if (isRescued || rebuilt !== undefined) await options.beforeCorrection?.();
+  if ((isRescued || rebuilt !== undefined) && valueAt(storage, HORIZONS) !== undefined)
+    await storage.write([{ key: HORIZONS, value: undefined }]);
   if (rebuilt !== undefined) {
     await rebuild(storage, options);
     loaded = await load(storage, options, false);

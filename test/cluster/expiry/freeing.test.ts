@@ -1,7 +1,8 @@
 /** Expired collections leave the disk, although their removal needs proof. */
 import test from "ava";
+import { QUESTION_KEYS_MAX } from "../../../lib/core/wire/expiry-proof.ts";
 import { longTestIf } from "../../support/long.ts";
-import { listing } from "../../support/virtual-cluster.ts";
+import { listing, SETTINGS } from "../../support/virtual-cluster.ts";
 import { HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster, sessions, setField } from "./sessions.ts";
 
 const KEYS = sessions(12);
@@ -109,4 +110,27 @@ test("a new primary removes what the old one has left, once that has returned", 
   await cluster.start(old);
   await cluster.pass(30_000);
   t.deepEqual([cluster.stored(KEYS), cluster.machine(old).running!.node.primary!.route], [[], "forward"]);
+});
+
+test("an address that has never answered holds nothing back once a member has", async (t) => {
+  const cluster = new SessionCluster(listing(3));
+  await cluster.start("n1");
+  await cluster.create("n1", sessions(2), 5_000);
+  await cluster.pass(30_000);
+  t.deepEqual(cluster.stored(sessions(2)), sessions(2));
+  await cluster.start("n2");
+  await cluster.pass(40_000);
+  t.deepEqual(cluster.stored(sessions(2)), []);
+});
+
+test("a backlog takes ever fewer round trips", async (t) => {
+  const settings = { ...SETTINGS, linkMs: 300, pushKeysMax: 100_000, answerBytesMax: 1_000_000 };
+  const cluster = await SessionCluster.started(listing(2), { settings });
+  const keys = sessions(8 * QUESTION_KEYS_MAX);
+  await cluster.result(cluster.kv("n1").write(keys.map((key) => setField(key, "f", 10_000))));
+  await cluster.pass(40_000);
+  const questions = cluster.lines("n1 → n2 read-request").map((line) => Number(/\((\d+)\)/.exec(line)![1]));
+  // The questions of one round have consecutive numbers, and the push of its removals follows.
+  const rounds = questions.filter((exchange) => !questions.includes(exchange - 1));
+  t.deepEqual([cluster.stored(keys).length, questions.length, rounds.length], [0, 8, 4]);
 });

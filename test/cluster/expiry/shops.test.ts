@@ -4,6 +4,7 @@ import { SHARED_ADDRESS } from "../../../lib/sim/generate/shops.ts";
 import { starOf } from "../../../lib/sim/generate/star.ts";
 import { longTestIf } from "../../support/long.ts";
 import { joining } from "../../support/virtual-cluster.ts";
+import { UNKNOWN_SITES } from "../../../lib/core/wire/member-gossip.ts";
 import { belowLevel, DAY_MS, HOUR_MS, MINUTE_MS, SessionCluster, sessions, setField } from "./sessions.ts";
 
 const CARTS = sessions(4);
@@ -156,6 +157,52 @@ for (const count of [1, 2]) {
   });
 }
 
+for (const loss of ["restored", "emptied"])
+  test.serial(`a hub that is ${loss} waits for a site that it has never heard of, until that row is forgotten`, async (t) => {
+    const { cluster } = await started(1, 1);
+    const lapsed = sessions(2, "lapsed");
+    await cluster.create("s1", [...CARTS, ...lapsed], 30 * MINUTE_MS);
+    cluster.machine("h1").takeCopy();
+    cluster.stop("s1");
+    await cluster.start("s2");
+    await cluster.pass(25_000);
+    const loseHub = async (): Promise<void> => {
+      cluster.stop("h1");
+      cluster.machine("h1").alter(loss === "restored" ? loss : "empty", undefined);
+      await cluster.start("h1", "s1");
+      await cluster.pass(30_000);
+    };
+    t.deepEqual(await missingAfter(cluster, loseHub), []);
+    t.deepEqual([cluster.stored(lapsed), cluster.heldAt("h1")], [lapsed, { [UNKNOWN_SITES.name]: lapsed.length }]);
+    cluster.machine("h1").operate({ type: "forget", id: UNKNOWN_SITES.id, address: "" });
+    await cluster.pass(MINUTE_MS);
+    t.deepEqual(cluster.stored(lapsed), []);
+  });
+
+for (const [how, isFreed] of [
+  ["restarts", true],
+  ["has lost entries", false],
+  ["is restored", false],
+] as const)
+  test.serial(`a hub that ${how} ${isFreed ? "remembers" : "forgets"} the sites that have called since a deadline`, async (t) => {
+    const { cluster } = await started(1, 2);
+    await cluster.create("h1", [...CARTS, "sliding/lasting"], 30 * MINUTE_MS);
+    await cluster.extend("h1", ["sliding/lasting"], LONG_MS);
+    cluster.stop("s2");
+    await cluster.leap(HOUR_MS);
+    cluster.stop("s1");
+    await cluster.pass(30_000);
+    if (how === "is restored") await restore(cluster, ["h1"]);
+    else {
+      cluster.stop("h1");
+      if (!isFreed) cluster.machine("h1").alter("lost-entries", undefined);
+      await cluster.start("h1");
+    }
+    await cluster.start("s2");
+    await cluster.pass(MINUTE_MS);
+    t.is(cluster.heldAt("h1").s1 === undefined && cluster.stored(CARTS).length === 0, isFreed);
+  });
+
 test.serial("a hub frees the hashes that a repair brings it after their deadline", async (t) => {
   const { cluster } = await started(1, 2);
   const heal = cluster.isolate("s1");
@@ -220,6 +267,7 @@ test.serial("after a restore, a hold ends when a shop of that name joins, or by 
   await restore(cluster, ["h1"]);
   for (const shop of ["s1", "s2"]) cluster.wipe(shop);
   await cluster.start("s1", "s2");
+  cluster.machine("h1").operate({ type: "forget", id: UNKNOWN_SITES.id, address: "" });
   await cluster.pass(90_000);
   t.deepEqual([cluster.heldAt("h1"), membersAt(cluster, "s1")], [{ s3: CARTS.length }, ["h1", "s2", "s3"]]);
   cluster.stop("h1");

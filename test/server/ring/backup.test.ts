@@ -1,9 +1,9 @@
 /** One backup file holds a whole partitioned cluster. */
-import { readFile, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { checkBackup, restoreBackup } from "../../../lib/storage/backup/restore.ts";
-import { MARKER_FILE } from "../../../lib/storage/folder.ts";
+import { featuresOf } from "../../../lib/storage/folder.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { keysUpTo } from "../../support/partitions.ts";
@@ -31,7 +31,7 @@ test("a backup through one node restores the whole cluster, into one folder or i
 
   const folder = await temporaryFolder(t);
   await restoreBackup({ file, folder, stopping });
-  t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: 15 });
+  t.like(await featuresOf(folder), { hasVoters: false, hasOneHistory: false });
   const whole = await startTestNode(t, { folder });
   t.is(await hashAt(whole), hash);
   t.like(await ringReport(whole), { keys: 59, copies: 1 });
