@@ -158,7 +158,7 @@ test.serial("two nodes boot at the time of their shutdown, and follow NTP when i
 });
 
 for (const flags of [[], ["--voters=node1,node2,node3"]])
-  test.serial(`NTP corrects a boot two hours behind, and later ${flags.length > 0 ? "locks of voters" : "sessions"} last`, async (t) => {
+  test.serial(`NTP corrects a boot two hours behind, and ${flags.length > 0 ? "locks of voters" : "sessions"} last`, async (t) => {
     const { nodes, setClock, cutPower, leap, errorsOf, untilError } = await startOldCluster(t, { count: 3, flags });
     const [first, second] = nodes as Pair;
     const pass = async (minutes: number) => {
@@ -174,12 +174,13 @@ for (const flags of [[], ["--voters=node1,node2,node3"]])
     await cutPower(nodes, 8 * HOUR_MS, [-2 * HOUR_MS, -2 * HOUR_MS, -2 * HOUR_MS]);
     await untilError(-120);
     for (const node of nodes) await waitFor("a confirmed time", async () => !(await clockOf(node)).isGuessed, { nodes });
+    if (flags.length > 0) await primaryOf(nodes);
+    t.is((await putMany(first, 100, 1_800)).status, 200);
+    if (flags.length > 0) t.is((await lock(first, "first", 1_800)).status, 200);
     await leap(30_000);
     await Promise.all(nodes.map((node) => setClock(node, 0)));
     for (const node of nodes) await waitFor("news of the clocks", () => knowsOfRightClocks(node), { nodes });
-    await pass(5);
-    t.is((await putMany(first, 100, 3_600)).status, 200);
-    if (flags.length > 0) t.is((await lock(first, "first", 1_800)).status, 200);
+    await pass(1);
     await sameHash(nodes);
     await pass(6);
     for (const { url } of nodes) {
