@@ -29,8 +29,8 @@ export const SHOP_MUTANTS: readonly Mutant[] = [
   {
     name: "shops: a restored hub knows no members",
     file: "lib/cluster/replica/member-exchange.ts",
-    find: "mayBeCopy ? rows.filter(isFromBackup) : rows",
-    replace: "mayBeCopy ? [] : rows",
+    find: " ?? pings.backedUp?.map(rowFromBackup) ?? []",
+    replace: " ?? []",
   },
   {
     name: "shops: a spoke's contacts outlast its hub",
