@@ -62,12 +62,9 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   await scene.page("upgrading");
 
   await scene.node(8003);
-  t.deepEqual(await scene.page("javascript", { before: "Keyv" }), [
-    "Ada",
-    "user/ada { name: 'Ada' }",
-    "tea",
-    "cart/ada { items: [ 'tea' ] }",
-  ]);
+  t.deepEqual(await scene.page("javascript", { before: "store.update" }), ["Ada", "user/ada { name: 'Ada' }"]);
+  t.deepEqual(await scene.page("javascript", { from: "store.update", before: "store.watch" }), ["tea"]);
+  t.deepEqual(await scene.page("javascript", { from: "store.watch", before: "Keyv" }), ["cart/ada { items: [ 'tea' ] }"]);
   t.deepEqual(await scene.page("README.md"), ["{ name: 'Ada' }"]);
   const use = "await cache.set('a', 1); await storage.setItem('b', 2); console.log(await cache.get('a'), await storage.getItem('b'));";
   t.deepEqual(await scene.page("javascript", { from: "Keyv", around: ["", use] }), ["1 2"]);
