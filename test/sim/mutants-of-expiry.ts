@@ -98,9 +98,9 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     replace: "expiresAtMs: 0, observed: dotsOf(held) });",
   },
   {
-    name: "a hub saves its horizons as if its spokes had just called",
+    name: "a restarted hub takes its saved horizons for a day later",
     file: "lib/cluster/expiry/horizons.ts",
     find: "this.#horizons.set(id, { ms, version });",
-    replace: "this.#horizons.set(id, { ms: Infinity, version });",
+    replace: "this.#horizons.set(id, { ms: wallMs + 86_400_000, version });",
   },
 ];
