@@ -4,7 +4,7 @@ import { connectLines } from "../api/redis/resp-client.ts";
 import { NEWEST, releasedProgram } from "../released/releases.ts";
 import { compared } from "../support/explained.ts";
 import { send } from "../support/http.ts";
-import { primaryOf, startProcessCluster } from "../support/process-clusters.ts";
+import { allUp, createProcessCluster, primaryOf } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 import { isRingSettled } from "../support/rings.ts";
@@ -67,7 +67,16 @@ async function play(t: ExecutionContext, holder: NodeProcess, frozen: NodeProces
 /** The last node is the one that freezes. */
 async function start(t: ExecutionContext, count: number, flag: string, release: string | undefined): Promise<readonly NodeProcess[]> {
   const last = release === undefined ? {} : { program: await releasedProgram(t, release) };
-  return (await startProcessCluster(t, { count, flags: [flag], each: (at) => (at === count - 1 ? last : {}) })).nodes;
+  const { nodes } = await createProcessCluster(t, { count, flags: [flag], each: (at) => (at === count - 1 ? last : {}) });
+  // Two nodes of this version that have met only each other would raise the cluster level, and refuse the previous release.
+  await nodes.at(-1)!.start();
+  for (const node of nodes.slice(0, -1)) {
+    await node.start();
+    const hasMetLast = async () => (await node.status())?.peers.some(({ name, status }) => name === `node${count}` && status === "alive");
+    await waitFor("the last node to answer", hasMetLast, { nodes });
+  }
+  await allUp(nodes);
+  return nodes;
 }
 
 for (const [version, release] of Object.entries({ "this version": undefined, "the previous release": NEWEST })) {

@@ -177,10 +177,10 @@ for (const flags of [[], ["--voters=node1,node2,node3"]])
     if (flags.length > 0) await primaryOf(nodes);
     t.is((await putMany(first, 100, 1_800)).status, 200);
     if (flags.length > 0) t.is((await lock(first, "first", 1_800)).status, 200);
-    await leap(30_000);
     await Promise.all(nodes.map((node) => setClock(node, 0)));
     for (const node of nodes) await waitFor("news of the clocks", () => knowsOfRightClocks(node), { nodes });
-    await pass(1);
+    // A leap would end the lease of the primary, which must be there to move the deadlines. So voters wait out the 30 s before the step.
+    await (flags.length > 0 ? untilError(0) : pass(1));
     await sameHash(nodes);
     await pass(6);
     for (const { url } of nodes) {
