@@ -55,7 +55,7 @@ for (const mode of [{}, { ring: true }, { primary: true }])
   );
 
 longTest("a write that takes too long to push costs the primary its role, and breaks no guarantee", async (t) => {
-  const { failure, coverage } = await simulate(generatePlan(1798784858157, { primary: "voters" }));
+  const { failure, coverage } = await simulate({ ...generatePlan(1798784858157, { primary: "voters" }), seed: 1 });
   t.is(failure, undefined);
   t.true(...compared(coverage.of("primary-resigned"), ">", 0));
   t.true(...compared(coverage.of("unknown-outcome"), ">", 0));

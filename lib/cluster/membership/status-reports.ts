@@ -1,5 +1,6 @@
 /** Turns the verdicts of the failure detectors into the peers' statuses, and reports each change once. */
 import type { Output } from "../../core/interface/output.ts";
+import { addressOf } from "../../core/peer-routes.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Peer } from "./peer.ts";
 import type { Membership } from "./membership.ts";
@@ -35,7 +36,8 @@ export class StatusReports {
       peer.summary = undefined;
       return [{ type: "event", event: { kind: "peer-down", peer: peer.address, why, ...(!peer.wasMet && { isNew: true }) } }];
     }
-    return [{ type: "event", event: { kind: "peer-up", peer: peer.address, name: peer.name } }, ...this.reportIfAllUp()];
+    const moved = addressOf(peer.currentAddress) !== addressOf(peer.address) && { movedTo: peer.currentAddress };
+    return [{ type: "event", event: { kind: "peer-up", peer: peer.address, name: peer.name, ...moved } }, ...this.reportIfAllUp()];
   }
 
   reportIfAllUp(): Output[] {

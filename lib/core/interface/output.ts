@@ -114,7 +114,7 @@ export type LeaveResult = "left" | "no-member-up" | "only-base-peers" | "all-lea
 
 export type ReplicaEvent =
   | PrimaryEvent
-  | { readonly kind: "peer-up"; readonly peer: string; readonly name: string }
+  | { readonly kind: "peer-up"; readonly peer: string; readonly name: string; readonly movedTo?: string }
   /** `isNew` is true if the peer has not been up since this node started. */
   | { readonly kind: "peer-down"; readonly peer: string; readonly why: string; readonly isNew?: boolean }
   /** `isNotified` is true if another member reported the peer. Otherwise the peer pinged this node. */

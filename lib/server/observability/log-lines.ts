@@ -145,7 +145,7 @@ function lineOfIntegrity(event: EventOf<`scrub-${string}` | "damage-found" | "lo
 function lineOfMember(event: EventOf<`peer-${string}` | "alone">): Line {
   switch (event.kind) {
     case "peer-up":
-      return info(`Peer ${event.peer} is up`);
+      return info(`Peer ${event.peer} is up${event.movedTo === undefined ? "" : `, at ${event.movedTo}`}`);
     case "peer-down":
       // This is normal when several nodes start at the same time.
       if (event.isNew === true && event.why === REFUSED) return info(`Peer ${event.peer} is not up yet`);
