@@ -41,7 +41,7 @@ export function generateVotersPlan(seed: number, limits: Limits, generateBase: (
   // As in the other modes, wrong addresses happen only on request.
   const faults = limits.faults ?? (seed % 4 === 1 ? [] : VOTER_FAULT_NAMES.filter((name) => name !== "wrong-address"));
   const isFree = faults.length > 0 && limits.nodes === undefined;
-  const kind = isFree ? prng.pick(["plain", "plain", "converted", "follower", "replaced", "converted", "changed"] as const) : "plain";
+  const kind = isFree ? prng.pick(["plain", "plain", "changed", "follower", "replaced", "converted", "changed"] as const) : "plain";
   const count = limits.nodes ?? (kind === "changed" ? 5 : prng.pick([3, 3, 5]));
   const base = generateBase({ ...limits, faults, nodes: kind === "follower" || kind === "replaced" ? count + 1 : count });
   const names = base.nodes.slice(0, count).map(({ name }) => name);
