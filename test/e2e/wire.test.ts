@@ -20,8 +20,8 @@ const FEW_KEYS = 5_000;
 /** The cost of each incarnation that either node knows. A node has one for each start after which it wrote. */
 const INCARNATION_BYTES = 16;
 
-/** The pong of the node with the longer name. Each capability that a node announces adds three bytes. */
-const PONG_BYTES = 188;
+/** The pong of the node with the longer name. Of these, the level and each capability take three, and the hash of the merge rules 29. */
+const PONG_BYTES = 220;
 
 test.serial(
   "an ordinary outage: a delta of 200 bytes and 16 for each incarnation, whatever changed; 10 keys take 2 kB with HTTP",
