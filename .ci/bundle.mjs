@@ -10,7 +10,7 @@ const OPTIONS = {
   packages: "external",
   platform: "node",
   format: "esm",
-  target: "node20.19",
+  target: "node26",
   sourcemap: true,
   sourcesContent: false,
   logLevel: "warning",

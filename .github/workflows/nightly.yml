@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 180
     # The tests install Debian's packages, and make network namespaces.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
@@ -29,7 +29,7 @@ jobs:
     timeout-minutes: 120
     # The sections install Debian's packages, and other runtimes.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
@@ -48,7 +48,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       # Each night has its own million seeds.
       - run: npm run sim -- ${{ matrix.mode }} --minutes=30 --from=${{ github.run_number }}000000
 
@@ -63,14 +63,14 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - run: npm test
 
   alpine:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     container:
-      image: node:24-alpine
+      image: node:26-alpine
       options: --init
     steps:
       - run: apk add --no-cache bash curl git
@@ -88,7 +88,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - run: mkdir -m 0700 secrets
       - run: node ../../cmd/concord keygen secrets/cluster.key
       - run: node ../../cmd/concord keygen --tokens secrets/tokens

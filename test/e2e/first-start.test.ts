@@ -107,13 +107,17 @@ test("a read-only clone and a missing npm get two lines of advice", async (t) =>
   t.regex(errors, /^.* is read-only for this user\.\nCopy the clone .*\n$/);
 });
 
-test("Node.js 18 is told which version is needed, and where to get it", async (t) => {
-  for (const script of ["cmd/concord", ".ci/ensure.mjs", "dist/cmd/main.js"]) {
-    const { code, errors } = await run(t, needTool("node18"), [script], { cwd: ROOT }).ended;
-    t.is(code, 2);
-    t.regex(errors, /^Concord needs Node\.js 20\.19 or newer, and this is v18\..*\n.*nodejs\.org.*\n$/);
-  }
-});
+for (const [major, node] of [
+  [18, needTool("node18")],
+  [24, needTool("node24")],
+] as const)
+  test(`Node.js ${major} is told which version is needed, and where to get it`, async (t) => {
+    for (const script of ["cmd/concord", ".ci/ensure.mjs", "dist/cmd/main.js"]) {
+      const { code, errors } = await run(t, node, [script], { cwd: ROOT }).ended;
+      t.is(code, 2);
+      t.regex(errors, new RegExp(`^Concord needs Node\\.js 26 or newer, and this is v${major}\\..*\n.*nodejs\\.org.*\n$`));
+    }
+  });
 
 test("a storage engine that cannot be loaded names the cause and the cure", async (t) => {
   const failureWith = async (message: string): Promise<string> => {

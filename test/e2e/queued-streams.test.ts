@@ -1,15 +1,12 @@
-/** Node.js 24 sends the responses of an HTTP/2 connection one after the other, so on a slow link the last ones wait for long. */
+/** Node.js sends the responses of an HTTP/2 connection one after the other, so on a slow link the last ones wait for long. */
 import test from "ava";
 import { grpcClient } from "../api/grpc/support.ts";
 import { freePort } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { SlowLink } from "../support/slow-link.ts";
-import { needTool } from "../torture/tools.ts";
 
 test("a response that waits behind others is not taken for a stalled reader", async (t) => {
-  // The shell drops the path of this process's Node.js.
-  const wrap = ["sh", "-c", 'shift; exec "$0" "$@"', needTool("node24")];
-  const node = await new NodeProcess(t, await freePort(), { wrap }).start();
+  const node = await new NodeProcess(t, await freePort(), {}).start();
   const value = "x".repeat(300_000);
   await node.client.put("k", value);
   const link = await SlowLink.open(t, node.port, { roundTripMs: 80 });

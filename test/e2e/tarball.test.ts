@@ -6,14 +6,11 @@ import { MAIN_JOB } from "../interop/package.ts";
 import { freePorts } from "../support/ports.ts";
 import { packCheckout, runWithRegistry } from "../support/tarballs.ts";
 import { temporaryFolder } from "../support/teardown.ts";
-import { needTool } from "../torture/tools.ts";
 
 test("the tarball works with the newest versions that its ranges allow", async (t) => {
   const home = await temporaryFolder(t);
   const project = join(home, "project");
-  // npm passes over the versions that need a newer Node.js than its own.
-  const node = needTool("node24");
-  const run = (program: string, args: readonly string[]) => runWithRegistry(program, args, project, node);
+  const run = (program: string, args: readonly string[]) => runWithRegistry(program, args, project);
 
   const tarball = await packCheckout(join(home, "source"));
   mkdirSync(project);
@@ -21,5 +18,5 @@ test("the tarball works with the newest versions that its ranges allow", async (
   writeFileSync(join(project, "job.mjs"), MAIN_JOB);
   await run("npm", ["install", "--no-audit", "--no-fund", tarball]);
   t.log(await run("npm", ["ls", "@hono/node-server", "hono", "undici"]));
-  await t.notThrowsAsync(run(node, ["job.mjs", ...(await freePorts(2)).map(String)]));
+  await t.notThrowsAsync(run(process.execPath, ["job.mjs", ...(await freePorts(2)).map(String)]));
 });

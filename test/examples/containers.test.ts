@@ -38,8 +38,8 @@ function environmentOf(service: string, ports: readonly number[], home: string):
   return { ...plainEnvironment(), ...(Object.fromEntries(pairs) as NodeJS.ProcessEnv) };
 }
 
-test("the image defaults to Node 24 or later", (t) => {
-  t.true(...compared(Number(/^ARG NODE=(\d+)$/m.exec(IMAGE)![1]), ">=", 24));
+test("the image defaults to Node 26 or later", (t) => {
+  t.true(...compared(Number(/^ARG NODE=(\d+)$/m.exec(IMAGE)![1]), ">=", 26));
 });
 
 test("the image has the optional packages that the command loads", (t) => {

@@ -141,7 +141,7 @@ export class Scene {
         const path = part === undefined ? "index" : part === "client" ? "client/sdk/connect" : `client/adapters/${part}`;
         return `"${moduleUrl(`lib/${path}.ts`)}"`;
       });
-    this.write("program.mjs", (await transform(source, { loader: "ts", target: "es2023" })).code);
+    this.write("program.mjs", (await transform(source, { loader: "ts", target: "node26" })).code);
     return this.#toEnd(example, `node ${LOADER.join(" ")} program.mjs`);
   }
 

@@ -1,6 +1,6 @@
 /**
  * Installs the last commit as a user would, in folders outside the checkout: from a git URL, and from the tarball of `npm pack`. Each
- * installation then runs two nodes and the client library, with this Node.js and with Node.js 24 (or 20, if this one is 24 or later).
+ * installation then runs two nodes and the client library.
  */
 import { ok, strictEqual } from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -12,13 +12,10 @@ import { plainEnvironment } from "../support/processes.ts";
 import { ROOT } from "../support/launch.ts";
 import { freePorts } from "../support/ports.ts";
 import { temporaryFolder, type Teardown } from "../support/teardown.ts";
-import { needTool } from "../torture/tools.ts";
 import { runChecks, type Check, type Section } from "./section.ts";
 
 /** npm 12 refuses git URLs without it. As a variable, because older versions do not know the flag. */
 const WITH_GIT = { npm_config_allow_git: "all" };
-
-const OTHER_NODE = parseInt(process.versions.node) >= 24 ? "node20" : "node24";
 
 /** Writes at one node, and reads at a second one that starts later. Then it tries the parts that load further files of the package. */
 export const MAIN_JOB = `
@@ -63,10 +60,9 @@ for (const child of children) {
 `;
 
 export const section: Section = {
-  what: "the package, installed from a git URL and from a tarball, on two versions of Node.js",
+  what: "the package, installed from a git URL and from a tarball",
   debian: { git: ["git", "--version"] },
   npm: {},
-  prepare: async () => void needTool(OTHER_NODE),
   async run(print) {
     const ends: (() => unknown)[] = [];
     const t: Teardown = { teardown: (end: () => unknown) => void ends.push(end) };
@@ -108,21 +104,18 @@ async function checksIn(home: string): Promise<Check[]> {
     );
     ok(!existsSync(join(home, "tarball/node_modules/concord/dist/test")), "the package holds compiled tests");
   };
-  const jobs = async (name: string): Promise<Check[]> =>
-    Promise.all(
-      [process.execPath, needTool(OTHER_NODE)].map(async (node) => ({
-        name: `the main job runs there on Node.js ${(await run(node, ["--version"], home)).trim()}`,
-        async run() {
-          const PATH = dirname(node) + delimiter + process.env["PATH"];
-          await run(node, ["job.mjs", ...(await freePorts(2)).map(String)], join(home, name), { PATH }, JOB_MS_MAX);
-        },
-      })),
-    );
+  const job = (name: string): Check => ({
+    name: "the main job runs there",
+    async run() {
+      const PATH = dirname(process.execPath) + delimiter + process.env["PATH"];
+      await run(process.execPath, ["job.mjs", ...(await freePorts(2)).map(String)], join(home, name), { PATH }, JOB_MS_MAX);
+    },
+  });
   return [
     { name: "npm installs from a git URL, and builds once", run: fromGit },
-    ...(await jobs("git")),
+    job("git"),
     { name: "npm installs the tarball of npm pack", run: fromTarball },
-    ...(await jobs("tarball")),
+    job("tarball"),
   ];
 }
 

@@ -97,7 +97,7 @@ async function bundle(source: string): Promise<Files> {
     absWorkingDir: source,
     entryPoints: { main: "cmd/main.ts", worker: "lib/api/commands/scripting/worker.ts" },
     outdir: source,
-    ...{ bundle: true, minify: true, write: false, platform: "node", format: "esm", target: "node20", packages: "external" },
+    ...{ bundle: true, minify: true, write: false, platform: "node", format: "esm", target: "node26", packages: "external" },
   });
   const { name, version, type, exports } = JSON.parse(await readFile(join(source, "package.json"), "utf8")) as Record<string, unknown>;
   return new Map([

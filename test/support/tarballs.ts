@@ -13,10 +13,10 @@ interface Manifest {
 
 const manifestIn = (folder: string) => JSON.parse(readFileSync(join(folder, "package.json"), "utf8")) as Manifest;
 
-/** Resolves with the output. `node` is the Node.js that runs npm. */
-export async function runWithRegistry(program: string, args: readonly string[], cwd: string, node = process.execPath): Promise<string> {
+/** Resolves with the output. */
+export async function runWithRegistry(program: string, args: readonly string[], cwd: string): Promise<string> {
   const inherited = Object.entries(plainEnvironment()).filter(([name]) => !/^npm_(?:package|lifecycle|config_local_prefix)/.test(name));
-  const own = { PATH: dirname(node) + delimiter + process.env["PATH"], NODE_EXTRA_CA_CERTS: process.env["INSTALL_CA_CERTS"] };
+  const own = { PATH: dirname(process.execPath) + delimiter + process.env["PATH"], NODE_EXTRA_CA_CERTS: process.env["INSTALL_CA_CERTS"] };
   return (await promisify(execFile)(program, args, { cwd, env: { ...Object.fromEntries(inherited), ...own } })).stdout;
 }
 

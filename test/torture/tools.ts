@@ -45,14 +45,13 @@ export function needTool(tool: string): string {
 
 /** Debian has only one version of Node.js, so the others come from conda-forge. */
 function needNode(major: string): string {
-  if (process.versions.node.startsWith(`${major}.`)) return process.execPath;
   const folder = join(FETCHED, `node${major}`);
-  const node = process.env["OTHER_NODE"] ?? join(folder, "bin/node");
+  const node = join(folder, "bin/node");
   if (existsSync(node)) return node;
   const args = ["create", "-y", "-p", folder, "-c", "conda-forge", `nodejs=${major}`];
   const { error, stderr } = spawnSync("micromamba", args, { encoding: "utf8", timeout: 15 * 60_000 });
   if (existsSync(node)) return node;
-  const advice = `this suite needs Node.js ${major}: install it (micromamba ${args.join(" ")}), or set OTHER_NODE to its program`;
+  const advice = `this suite needs Node.js ${major}: install it (micromamba ${args.join(" ")})`;
   throw new Error(`${advice}; ${error?.message ?? stderr.trim().split("\n").at(-1)}`);
 }
 
