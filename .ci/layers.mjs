@@ -148,6 +148,7 @@ const layers = {
 const libraries = {
   "@hono/node-server": "lib/net/listener/adapter.ts",
   "@peculiar/x509": "lib/net/auth/certificates.ts",
+  "reflect-metadata": "lib/net/auth/certificates.ts",
   "@valibot/to-json-schema": "lib/api/http/v1/openapi/openapi.ts",
   citty: "cmd/",
   consola: "lib/runtime/log.ts",

@@ -9,7 +9,7 @@ import { join } from "node:path";
 
 const folder = join(import.meta.dirname, "../lib/api/grpc");
 const generated = join(folder, "generated");
-const packages = ["@bufbuild/buf@1.76.0", "@bufbuild/protoc-gen-es@2.12.1"];
+const packages = ["@bufbuild/buf@1.76.0", "@bufbuild/protoc-gen-es@2.17.0"];
 
 rmSync(generated, { recursive: true, force: true });
 generate("proto", "generated");

@@ -187,7 +187,7 @@ async function withoutMissingTools(all) {
 async function runAva({ name, tests, bundle, more }) {
   // A long file stops at its first failure, because each further one could cost another timeout.
   const flags = tests[0].isQuick ? [] : ["--fail-fast"];
-  const ava = ["node_modules/ava/entrypoints/cli.mjs", "--config=.ci/ava.config.js", ...flags, ...avaFlags];
+  const ava = ["node_modules/ava/entrypoints/cli.js", "--config=.ci/ava.config.js", ...flags, ...avaFlags];
   const { code, output } = await node(name, [...ava, bundle], more);
   // With --match, some of the named files may have no such test.
   if (output.includes("find any matching tests") && due.length > 1) return;

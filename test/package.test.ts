@@ -1,12 +1,11 @@
 /** Builds the package. Checks its types, the installed size, and that require() works where it cannot load ES modules, as in Jest. */
-import { execFile } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
-import ts from "typescript";
 import { compared } from "./support/explained.ts";
 
 interface Manifest {
@@ -30,12 +29,13 @@ test.before("build", async () => {
 test.after.always(() => rmSync(copy, { recursive: true }));
 
 /** The compiler's messages about a file in the package's folder. */
-function problemsOf(name: string, text: string, options: ts.CompilerOptions): string[] {
+function problemsOf(name: string, text: string, module: "preserve" | "node16"): string {
   writeFileSync(join(copy, name), text);
-  const lib = ["lib.es2022.d.ts", "lib.dom.d.ts"];
-  const common = { strict: true, noEmit: true, target: ts.ScriptTarget.ES2022, lib, skipDefaultLibCheck: true, types: [] };
-  const program = ts.createProgram([join(copy, name)], { ...common, ...options });
-  return ts.getPreEmitDiagnostics(program).map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"));
+  const compilerOptions = { strict: true, noEmit: true, target: "es2022", lib: ["es2022", "dom"], types: [], module };
+  const project = join(copy, `${name}.json`);
+  writeFileSync(project, JSON.stringify({ compilerOptions, files: [name] }));
+  const { stdout, stderr } = spawnSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", project], { encoding: "utf8" });
+  return stdout + stderr;
 }
 
 const PROGRAM = `
@@ -64,12 +64,12 @@ test("a node of the package runs scripts, and serves a /client.d.ts that compile
   const { stdout } = await run(process.execPath, ["node.js"], { cwd: copy });
   t.regex(stdout, /^\/\/ .*42\n/);
   writeFileSync(join(copy, "client.d.ts"), stdout);
-  t.deepEqual(problemsOf("page.ts", PROGRAM, { module: ts.ModuleKind.ESNext, moduleResolution: ts.ModuleResolutionKind.Bundler }), []);
+  t.is(problemsOf("page.ts", PROGRAM, "preserve"), "");
 });
 
 test("the client and the adapters load with require() and have types", async (t) => {
   const typed = 'import { connect } from "concord/client"; export const value: Promise<string | undefined> = connect("").get<string>("k");';
-  t.deepEqual(problemsOf("program.cts", typed, { module: ts.ModuleKind.Node16 }), []);
+  t.is(problemsOf("program.cts", typed, "node16"), "");
   const program = `
     const { connect, ClientError } = require("concord/client");
     const names = [require("concord/keyv").KeyvConcord, require("concord/unstorage").concordDriver, require("concord/unstorage").default].map(({ name }) => name);
@@ -105,8 +105,10 @@ test("the shipped notices cover the Lua engine's modules, interpreter and runtim
 
 interface LockedPackage {
   readonly dev?: boolean;
-  readonly devOptional?: boolean;
-  readonly peer?: boolean;
+  readonly dependencies?: object;
+  readonly optionalDependencies?: object;
+  readonly peerDependencies?: object;
+  readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: boolean }>>;
   readonly engines?: { readonly node?: string };
 }
 
@@ -125,13 +127,27 @@ test("every package that is installed with this one accepts its oldest version o
   );
 });
 
+/** The lock file's flags cannot tell this: they count the native compiler, because TypeScript is an optional peer of valibot. */
+function installedWithPackage(): string[] {
+  const reached = new Set([""]);
+  for (const path of reached) {
+    const { dependencies, optionalDependencies, peerDependencies = {}, peerDependenciesMeta = {} } = locked[path]!;
+    const peers = Object.keys(peerDependencies).filter((name) => peerDependenciesMeta[name]?.optional !== true);
+    for (const name of [...Object.keys({ ...dependencies, ...optionalDependencies }), ...peers]) reached.add(resolveLocked(path, name));
+  }
+  return [...reached].slice(1);
+}
+
+function resolveLocked(from: string, name: string): string {
+  const path = join(from, "node_modules", name);
+  return path in locked || from === "." ? path : resolveLocked(dirname(from), name);
+}
+
 /** An installation may take 50 MB, of which the package's own files take 9. */
 const LIBRARIES_MB_MAX = 41;
 
 test("the installed dependencies fit the size limit", (t) => {
-  const folders = Object.entries(locked).flatMap(([path, { dev, devOptional, peer }]) =>
-    path === "" || dev === true || devOptional === true || peer === true || !existsSync(path) ? [] : [path],
-  );
+  const folders = installedWithPackage().filter((path) => existsSync(path));
   const bytesIn = (folder: string): number =>
     readdirSync(folder, { withFileTypes: true })
       .filter(({ name }) => name !== "node_modules")

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { NativeWriter } from "../../lib/client/formats/native-format.ts";
 import { inChunks } from "../client/formats/read.ts";

@@ -1,6 +1,6 @@
 /** Any file can be stored and reproduced exactly. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { jsonSyntaxError, valueOfFile, toFileBytes } from "../../cmd/cli/values.ts";
 import { anyCharacter, holds } from "../support/property.ts";
 
@@ -9,8 +9,8 @@ const json = fc.tuple(space, fc.json(), space).map((parts) => Buffer.from(parts.
 const text = fc.tuple(fc.string({ unit: anyCharacter }), space).map((parts) => Buffer.from(parts.join("")));
 const bytes = fc.uint8Array().map((array) => Buffer.from(array));
 
-test("any file is written out as it was read", (t) => {
-  holds(
+test("any file is written out as it was read", async (t) => {
+  await holds(
     t,
     fc.property(fc.oneof(json, text, bytes), (file) => {
       t.deepEqual(Buffer.from(toFileBytes(valueOfFile(file))), file);

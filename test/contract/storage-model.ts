@@ -1,6 +1,6 @@
 /** Compares random operations with a simple ordered map. Keys are few, so that they collide, and use extreme byte values. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Storage, StorageCount } from "../../lib/core/ports.ts";
 import { rowsOf, text, type Row, type StorageEngine } from "./storage-engine.ts";
 import { holdsAsync } from "../support/property.ts";
@@ -57,7 +57,7 @@ export function testModel(engine: StorageEngine): void {
         for (const [name, content] of model) t.is(text(storage.get(name)), content);
         await storage.close();
       }),
-      { numRuns: engine.modelRuns, includeErrorInReport: true },
+      { numRuns: engine.modelRuns },
     );
   });
 }

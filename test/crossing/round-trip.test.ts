@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import type { ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { bytesOfName, databasePrefix } from "../../lib/core/data/reserved-keys.ts";

@@ -1,7 +1,7 @@
 /** The traffic accounting of lesson 9 and the example applications works however the bytes are split into packets. */
 import { deepStrictEqual } from "node:assert";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createAccountant, type Account } from "../../examples/09-one-key-in-a-hundred-thousand/account.ts";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import { holds } from "../support/property.ts";
@@ -22,7 +22,7 @@ function inChunks(chunks: readonly Buffer[]): Buffer {
   return Buffer.concat([Buffer.from(`${HEAD}Transfer-Encoding: chunked\r\n\r\n`), ...framed, Buffer.from("0\r\n\r\n")]);
 }
 
-test("pings, chunked pages of entries and HTTP headers are counted separately", (t) => {
+test("pings, chunked pages of entries and HTTP headers are counted separately", async (t) => {
   const requests = Buffer.concat([ping("ping", 1), Buffer.from("a question"), ping("ping", 2)].map(whole));
   const pages = [Buffer.alloc(70_000, "\r\n\r\n"), Buffer.alloc(20, "0\r\n")];
   const answers = [whole(ping("pong", 2)), inChunks(pages), whole(ping("pong", 2))];
@@ -31,7 +31,7 @@ test("pings, chunked pages of entries and HTTP headers are counted separately", 
   const entries = 70_020 + "a question".length;
   const expected = { messages: 6, bytes, parts: { headers: bytes - pings - entries, pings, questions: 0, answers: 0, entries } };
   const cuts = fc.array(fc.nat(bytes), { maxLength: 6 }).map((at) => at.sort((a, b) => a - b));
-  holds(
+  await holds(
     t,
     fc.property(cuts, (at) => {
       const accounts: Account[] = [];

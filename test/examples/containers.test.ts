@@ -47,7 +47,7 @@ test("the image has the optional packages that the command loads", (t) => {
   const onlyForAdapters = new Set(["keyv", "unstorage"]);
   const needed = Object.entries(peerDependencies).filter(([name]) => !onlyForAdapters.has(name));
   const installed = /^RUN npm install --global .*/m.exec(IMAGE)![0].split(" ");
-  for (const [name, range] of needed) t.true(installed.includes(`${name}@${/\d+/.exec(range)![0]}`), name);
+  for (const [name, range] of needed) t.true(installed.includes(`${name}@${/(\d+)\.\d+\.\d+$/.exec(range)![1]}`), name);
 });
 
 test("one service builds the image that all use", (t) => {

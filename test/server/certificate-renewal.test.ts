@@ -1,4 +1,5 @@
 /** A node tries a renewed certificate before it uses it. The certificates here are those that other CAs issue. */
+import "reflect-metadata";
 import { webcrypto } from "node:crypto";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

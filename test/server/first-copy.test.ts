@@ -1,6 +1,6 @@
 /** A node that is taking its first copy never reports a key as missing because it has not arrived. */
 import test, { type ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { KeyvConcord } from "../../lib/client/adapters/keyv.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { grpcClient } from "../api/grpc/support.ts";
@@ -173,7 +173,7 @@ const COMMAND_FORMS = [
 test("random commands get the replies of a complete node, and leave its data on both nodes", async (t) => {
   const anyCommand = fc.tuple(fc.constantFrom(...COMMAND_FORMS), fc.boolean(), fc.constantFrom("1", "2", "3"));
   const anyProgram = fc.array(anyCommand, { minLength: 3, maxLength: 6 });
-  const cases = fc.sample(fc.tuple(anyProgram, anyProgram), { numRuns: 60, seed: SEED });
+  const cases = await fc.sample(fc.tuple(anyProgram, anyProgram), { numRuns: 60, seed: SEED });
   const linesOf = (part: 0 | 1): string[] =>
     cases.flatMap((programs, at) =>
       programs[part].map(([form, isFirst, M]) => {

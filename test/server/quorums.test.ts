@@ -1,7 +1,7 @@
 /** Overlapping quorums meet: one client uses w=2 and r=2 at any of three nodes, while the third receives no pushes and starts no repair. */
 import assert from "node:assert/strict";
 import test, { type ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { send, sendRaw } from "../support/http.ts";
 import { startProxiedCluster, until, type TestNode } from "../support/nodes.ts";

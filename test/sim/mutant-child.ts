@@ -1,6 +1,5 @@
 /** Runs one seed for each request from mutants.ts. This is a separate process, because a planted bug may crash it or make it hang. */
 import { AssertionError } from "node:assert";
-import fc from "fast-check";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 import { DELIVERY_LAW } from "../api/delivery/law.ts";
@@ -11,6 +10,7 @@ import { LAWS } from "../core/collections/schedule-laws.ts";
 import { foundPlan } from "./mutant-seeds.ts";
 import type { Mutant } from "./mutant-table.ts";
 import { CRASHED } from "./mutant-verdict.ts";
+import { detailsOf } from "../support/property-details.ts";
 
 export interface Trial extends Omit<Mutant, "name" | "file" | "find" | "replace"> {
   /** The name of the bug to switch on (mutant-switches.ts). */
@@ -46,7 +46,7 @@ async function checkScenario(scenario: string): Promise<TrialResult> {
 
 async function checkLaws(laws: typeof LAWS, seed: number): Promise<TrialResult> {
   for (const { title, property, numRuns } of laws) {
-    const { failed, errorInstance } = await fc.check(property, { seed, numRuns, endOnFailure: true });
+    const { failed, errorInstance } = await detailsOf(property, { seed, numRuns, endOnFailure: true });
     if (failed) return { check: errorInstance instanceof AssertionError ? title : CRASHED, detail: String(errorInstance) };
   }
   return {};

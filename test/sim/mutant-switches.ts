@@ -2,18 +2,15 @@
  * Plants many bugs in one copy of a source file, each behind a switch. The affected function starts with a conditional that contains a
  * patched copy of its body. One process can then test all bugs, and the code is JIT-compiled only once.
  */
-import { createRequire } from "node:module";
-import type TypeScript from "typescript";
+import * as ts from "typescript/ast";
+import { syntaxOf } from "../support/syntax.ts";
 import type { Mutant } from "./mutant-table.ts";
-
-// With `import`, Node would first scan this 9 MB module twice.
-const ts = createRequire(import.meta.url)("typescript") as typeof TypeScript;
 
 type Bug = Pick<Mutant, "name" | "find" | "replace">;
 
 /** A bug is on while `globalThis.plantedBug` equals its name. `unplanted` lists the bugs that are not inside a single function. */
 export function withSwitches<B extends Bug>(text: string, bugs: readonly B[]): { readonly text: string; readonly unplanted: readonly B[] } {
-  const source = ts.createSourceFile("source.ts", text, ts.ScriptTarget.Latest);
+  const source = syntaxOf("source.ts", text);
   const unplanted: B[] = [];
   const additions: { readonly at: number; readonly code: string }[] = [];
   for (const bug of bugs) {
@@ -32,8 +29,8 @@ export function withSwitches<B extends Bug>(text: string, bugs: readonly B[]): {
 }
 
 /** The body of the innermost function that contains the whole range. */
-function bodyAround(source: TypeScript.SourceFile, node: TypeScript.Node, from: number, to: number): TypeScript.Node | undefined {
-  return ts.forEachChild(node, (child) => {
+function bodyAround(source: ts.SourceFile, node: ts.Node, from: number, to: number): ts.Node | undefined {
+  return node.forEachChild((child) => {
     if (child.getStart(source) >= from || child.end <= to) return undefined;
     return bodyAround(source, child, from, to) ?? (ts.isBlock(child) && ts.isFunctionLike(node) ? child : undefined);
   });

@@ -1,7 +1,7 @@
 /** Checkpoints in parts: the result is complete, and an unfinished one cannot be mistaken for a valid store. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";

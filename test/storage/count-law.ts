@@ -1,6 +1,6 @@
 /** The counts of the WAL's storage equal those of a plain walk, at every moment and whatever it remembers. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { Storage, StorageChange, StorageKey } from "../../lib/core/ports.ts";
 import { rowsIn } from "../../lib/core/rows/walk.ts";

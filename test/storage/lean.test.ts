@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodeSiblings } from "../../lib/core/data/codec.ts";
 import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
 import type { Sibling } from "../../lib/core/data/entry.ts";
@@ -198,25 +198,29 @@ async function inflict(file: MemoryStorage, name: StorageKey, what: string): Pro
 
 for (const when of ["stopped", "running"] as const) {
   test(`blocks and single copies of origins that break while the store is ${when} are rebuilt, and no key is affected`, async (t) => {
-    const property = fc.asyncProperty(fc.infiniteStream(fault), fc.infiniteStream(fc.nat(1)), async (faults, copies) => {
-      const file = createFile();
-      let opened = await fill(file);
-      const [state, rows] = [stateOf(opened.store), shown(walk(file))];
-      for (const name of keysIn(file)) {
-        if (isBlockKey(name)) await inflict(file, name, faults.next().value as string);
-        if (name.startsWith(ORIGIN_PREFIXES[0]))
-          await inflict(file, ORIGIN_PREFIXES[copies.next().value as number]! + name.slice(-4), faults.next().value as string);
-      }
-      if (when === "stopped") opened = await openOn(file, 3);
-      assert.deepEqual([stateOf(opened.store), opened.rebuilt], [state, undefined]);
-      const finding = new Scrub(opened.store).runToEnd();
-      assert.notEqual(finding.kind, "broken");
-      if (finding.kind === "damaged") opened.store.applyFix(finding.fix);
-      await opened.persist();
-      // Each batch checks one origin.
-      for (let batches = 0; batches < 5; batches++) await opened.lean.write([remove("unused")]);
-      assert.deepEqual([shown(walk(file)), inconsistencies(opened.store)], [rows, []]);
-    });
+    const property = fc.asyncProperty(
+      fc.iterator(fault, { minLength: Infinity }),
+      fc.iterator(fc.nat(1), { minLength: Infinity }),
+      async (faults, copies) => {
+        const file = createFile();
+        let opened = await fill(file);
+        const [state, rows] = [stateOf(opened.store), shown(walk(file))];
+        for (const name of keysIn(file)) {
+          if (isBlockKey(name)) await inflict(file, name, faults.next().value as string);
+          if (name.startsWith(ORIGIN_PREFIXES[0]))
+            await inflict(file, ORIGIN_PREFIXES[copies.next().value as number]! + name.slice(-4), faults.next().value as string);
+        }
+        if (when === "stopped") opened = await openOn(file, 3);
+        assert.deepEqual([stateOf(opened.store), opened.rebuilt], [state, undefined]);
+        const finding = new Scrub(opened.store).runToEnd();
+        assert.notEqual(finding.kind, "broken");
+        if (finding.kind === "damaged") opened.store.applyFix(finding.fix);
+        await opened.persist();
+        // Each batch checks one origin.
+        for (let batches = 0; batches < 5; batches++) await opened.lean.write([remove("unused")]);
+        assert.deepEqual([shown(walk(file)), inconsistencies(opened.store)], [rows, []]);
+      },
+    );
     await holdsAsync(t, property, { numRuns: 40 });
   });
 }

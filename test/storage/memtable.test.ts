@@ -1,7 +1,7 @@
 /** The memtable compared with a Map: lookups, ranges, counts and checkpoints. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { indexAt } from "../../lib/core/data/layout.ts";
 import { prefixOf } from "../../lib/core/partitions/partition-rows.ts";
 import type { Storage, StorageChange, StoragePage } from "../../lib/core/ports.ts";
@@ -134,8 +134,8 @@ test("overwriting with a value of almost the same size uses no more memory", (t)
   t.is(table.bytes, bytes);
 });
 
-test("rows stay sorted however many are added between two reads", (t) => {
-  holds(
+test("rows stay sorted however many are added between two reads", async (t) => {
+  await holds(
     t,
     fc.property(fc.uniqueArray(fc.nat(999), { maxLength: 120, size: "max" }), fc.integer({ min: 1, max: 40 }), (numbers, addedMax) => {
       const rows = new RowPack();

@@ -33,7 +33,7 @@ async function withPages(t: ExecutionContext, pageSize: number): Promise<string>
 longTest("the tests of the data file pass with pages of 16 KiB", async (t) => {
   const files = ["probe", "lean", "free-pages", "page-check", "search-check"].map((name) => `test/storage/${name}.test.ts`);
   const { TEST_TIMES: _, ...env } = process.env;
-  const { status, stdout, stderr } = spawnSync(process.execPath, ["node_modules/ava/entrypoints/cli.mjs", "--serial", ...files], {
+  const { status, stdout, stderr } = spawnSync(process.execPath, ["node_modules/ava/entrypoints/cli.js", "--serial", ...files], {
     cwd: ROOT,
     env: { ...env, PROPERTY_RUNS: "0.1", NODE_OPTIONS: await withPages(t, 16_384) },
     encoding: "utf8",

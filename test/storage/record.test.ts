@@ -1,7 +1,7 @@
 /** The format of a stored record, which existing folders depend on. */
 import { crc32 } from "node:zlib";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DamagedRecordError } from "../../lib/core/rows/damaged.ts";
 import { seal, unseal } from "../../lib/storage/lmdb/record.ts";
 import { holds } from "../support/property.ts";
@@ -10,9 +10,9 @@ test("record: the format is stable", (t) => {
   t.is(seal("key", Buffer.from("value")).toString("hex"), "e6f355c676616c7565");
 });
 
-test("record: CRC-32 over the key's bytes and the value's, for values of any length", (t) => {
+test("record: CRC-32 over the key's bytes and the value's, for values of any length", async (t) => {
   const key = fc.array(fc.nat(255), { minLength: 1, maxLength: 40 }).map((codes) => String.fromCharCode(...codes));
-  holds(
+  await holds(
     t,
     fc.property(key, fc.uint8Array({ maxLength: 200 }), (name, value) => {
       const record = seal(name, value);

@@ -1,7 +1,7 @@
 /** WAL records are recovered among arbitrary bytes, and torn or foreign records are ignored. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { StorageChange } from "../../lib/core/ports.ts";
 import { packedBytes } from "../../lib/core/rows/row-pack.ts";
 import { BLOCK_BYTES, blockAfter, encodeWalRecord, findWalRecords, WAL_HEADER_BYTES, type Salt } from "../../lib/storage/wal/wal-record.ts";
@@ -42,20 +42,25 @@ const plain = (records: readonly { readonly number: number; readonly changes: It
     rows: Array.from(changes, ({ key, value }) => [key, value && Buffer.from(value).toString("hex")]),
   }));
 
-test("records are returned by number regardless of position, and other salts are ignored", (t) => {
-  holds(
+test("records are returned by number regardless of position, and other salts are ignored", async (t) => {
+  await holds(
     t,
-    fc.property(fc.array(batches, { maxLength: 5 }), fc.nat(255), fc.infiniteStream(fc.boolean()), (list, ground, others) => {
-      const isOurs = list.map(() => others.next().value);
-      const records = list.map((rows, index) => recordOf(index + 1, rows, isOurs[index] ? SALT : [SALT[0], 8]));
-      const expected = list.flatMap((rows, index) => (isOurs[index] ? [{ number: index + 1, changes: rows.flat() }] : []));
-      assert.deepEqual(plain(findWalRecords(journalOf([...records].reverse(), ground), SALT)), plain(expected));
-    }),
+    fc.property(
+      fc.array(batches, { maxLength: 5 }),
+      fc.nat(255),
+      fc.iterator(fc.boolean(), { minLength: Infinity }),
+      (list, ground, others) => {
+        const isOurs = list.map(() => others.next().value);
+        const records = list.map((rows, index) => recordOf(index + 1, rows, isOurs[index] ? SALT : [SALT[0], 8]));
+        const expected = list.flatMap((rows, index) => (isOurs[index] ? [{ number: index + 1, changes: rows.flat() }] : []));
+        assert.deepEqual(plain(findWalRecords(journalOf([...records].reverse(), ground), SALT)), plain(expected));
+      },
+    ),
   );
 });
 
-test("a record with any flipped bit is ignored, and other records are still found", (t) => {
-  holds(
+test("a record with any flipped bit is ignored, and other records are still found", async (t) => {
+  await holds(
     t,
     fc.property(batches, batches, fc.nat(), fc.nat(7), (first, second, place, bit) => {
       const [damaged, whole] = [recordOf(1, first), recordOf(2, second)];
@@ -68,8 +73,8 @@ test("a record with any flipped bit is ignored, and other records are still foun
   );
 });
 
-test("a torn record is ignored", (t) => {
-  holds(
+test("a torn record is ignored", async (t) => {
+  await holds(
     t,
     fc.property(batches, fc.nat(), fc.nat(255), (rows, cut, ground) => {
       const record = recordOf(1, rows);
@@ -81,8 +86,8 @@ test("a torn record is ignored", (t) => {
   );
 });
 
-test("noise is ignored, even with the right salt and a forged length", (t) => {
-  holds(
+test("noise is ignored, even with the right salt and a forged length", async (t) => {
+  await holds(
     t,
     fc.property(fc.uint8Array({ minLength: 0, maxLength: 3 * BLOCK_BYTES }), fc.nat(0xffff_ffff), (bytes, length) => {
       const journal = Buffer.from(bytes);

@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { indexAt } from "../../lib/core/data/layout.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
@@ -166,11 +166,11 @@ testStorage({
   },
 });
 
-test("the value cache never returns a stale value", (t) => {
+test("the value cache never returns a stale value", async (t) => {
   const key = fc.constantFrom("a", "b", "c", "d", "e", "f");
   const value = fc.option(fc.uint8Array({ maxLength: 90 }), { nil: undefined });
   const step = fc.tuple(fc.constantFrom("read", "change", "packed", "forget"), key, value);
-  holds(
+  await holds(
     t,
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const recent = new ValueCache(300);

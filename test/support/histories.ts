@@ -1,5 +1,5 @@
 /** Random histories for a few stores: all kinds of writes, delayed, duplicated and lost messages, interrupted repairs, and restarts. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { World } from "./world.ts";
 
 const KEYS = ["k", "l", "m", "n"] as const;

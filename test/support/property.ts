@@ -5,7 +5,7 @@
  * SEED=n replays a run. PROPERTY_RUNS=20 tries twenty times as many cases, and `npm test` a quarter.
  */
 import type { ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 export const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 30));
 
@@ -16,19 +16,17 @@ export function perRuns(count: number): number {
   return count * Math.min(1, RUNS_FACTOR);
 }
 
-function withDefaults<T>({ seed = SEED, numRuns = 100, ...others }: fc.Parameters<T>): fc.Parameters<T> {
-  return { ...others, seed, numRuns: Math.ceil(numRuns * RUNS_FACTOR), includeErrorInReport: true };
+function withDefaults<T>({ seed = SEED, numRuns = 100, plugins = [], ...others }: fc.Parameters<T>): fc.Parameters<T> {
+  const reporting = { noDefaultPlugins: true, plugins: [...plugins, fc.defaultReporter({ includeErrorInReport: true })] };
+  return { ...others, ...reporting, seed, numRuns: Math.ceil(numRuns * RUNS_FACTOR) };
 }
 
-export function holds<T>(t: ExecutionContext, property: fc.IProperty<T>, parameters: fc.Parameters<T> = {}): void {
-  const details = fc.check(property, withDefaults(parameters));
-  t.false(details.failed, fc.defaultReportMessage(details));
+export async function holds<T>(t: ExecutionContext, property: fc.Property<T>, parameters: fc.Parameters<T> = {}): Promise<void> {
+  await t.notThrowsAsync(fc.assert(property, withDefaults(parameters)));
 }
 
-export async function holdsAsync<T>(t: ExecutionContext, property: fc.IAsyncProperty<T>, parameters: fc.Parameters<T> = {}): Promise<void> {
-  const details = await fc.check(property, withDefaults(parameters));
-  t.false(details.failed, await fc.asyncDefaultReportMessage(details));
-}
+/** fast-check runs both kinds of predicate in the same way. */
+export const holdsAsync = holds;
 
 const SURROGATES = { first: 0xd800, count: 0x800 };
 

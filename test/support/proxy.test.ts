@@ -8,7 +8,7 @@ import { openProxy } from "./proxy.ts";
 /** Echoes each chunk twice. */
 async function startDoubler(t: ExecutionContext): Promise<number> {
   const server = createServer((socket) =>
-    socket.on("data", (chunk) => socket.write(Buffer.concat([chunk, chunk]))).on("error", () => socket.destroy()),
+    socket.on("data", (chunk: Buffer) => socket.write(Buffer.concat([chunk, chunk]))).on("error", () => socket.destroy()),
   );
   return serveDuring(t, server);
 }

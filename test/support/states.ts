@@ -2,7 +2,7 @@
  * Replica states (entries and context) built from real writes and merges. The merge laws hold only for such states. In an arbitrary
  * combination, a dot that is in the context but not in its entry would mean a delete.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Context } from "../../lib/core/data/context.ts";
 import { formatDot, type Dot } from "../../lib/core/data/dot.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, write, type Sibling, type Siblings } from "../../lib/core/data/entry.ts";

@@ -2,9 +2,11 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { ExecutionContext } from "ava";
 
-export type Teardown = Pick<ExecutionContext, "teardown">;
+/** The part of ava's execution context that scripts can provide too. */
+export interface Teardown {
+  readonly teardown: (step: () => unknown) => void;
+}
 
 /** Runs `body`, and then its teardown steps even if it throws. */
 export async function withTeardown<T>(body: (t: Teardown) => Promise<T>): Promise<T> {

@@ -1,5 +1,5 @@
 /** The limit on the size of functions. The linter's rule would charge a factory for its methods. */
-import ts from "typescript";
+import * as ts from "typescript/ast";
 import { parse, visit } from "./source.ts";
 
 const LINES_MAX = 70;
@@ -11,7 +11,7 @@ const LINES_MAX = 70;
 export function longFunctionsIn(path: string): string[] {
   const found: string[] = [];
   visit(parse(path), (node) => {
-    if (!ts.isFunctionLike(node) || !("body" in node) || node.body === undefined) return;
+    if (!ts.isFunctionLike(node) || (node as { readonly body?: ts.Node }).body === undefined) return;
     const lines = ownLines(node);
     if (lines > LINES_MAX) found.push(`${path}: ${nameOf(node) ?? "a function"} has ${lines} lines, and the limit is ${LINES_MAX}`);
   });
@@ -22,9 +22,9 @@ function ownLines(outer: ts.Node): number {
   let lines = linesOf(outer);
   const subtract = (node: ts.Node): void => {
     if (ts.isFunctionLike(node) && nameOf(node) !== undefined) lines -= linesOf(node);
-    else ts.forEachChild(node, subtract);
+    else node.forEachChild(subtract);
   };
-  ts.forEachChild(outer, subtract);
+  outer.forEachChild(subtract);
   return lines;
 }
 
@@ -33,8 +33,9 @@ function linesOf(node: ts.Node): number {
 }
 
 /** The function's own name, or the name of the constant or property that holds it. */
-function nameOf(node: ts.SignatureDeclaration): string | undefined {
-  if (node.name !== undefined) return node.name.getText();
+function nameOf(node: ts.Node): string | undefined {
+  const { name } = node as { readonly name?: ts.Node };
+  if (name !== undefined) return name.getText();
   if (ts.isConstructorDeclaration(node)) return "constructor";
   const { parent } = node;
   if ((ts.isVariableDeclaration(parent) || ts.isPropertyAssignment(parent)) && parent.initializer === node) return parent.name.getText();

@@ -1,21 +1,22 @@
 /** The syntax and the imports of the project's source files. */
 import { dirname, join } from "node:path/posix";
-import ts from "typescript";
+import type * as ts from "typescript/ast";
+import { syntaxOf } from "../support/syntax.ts";
 import { readText } from "./tree.ts";
 
 export function parse(path: string): ts.SourceFile {
-  return ts.createSourceFile(path, readText(path), ts.ScriptTarget.ES2023, true);
+  return syntaxOf(path, readText(path));
 }
 
 export function visit(node: ts.Node, callback: (node: ts.Node) => void): void {
   callback(node);
-  ts.forEachChild(node, (child) => visit(child, callback));
+  node.forEachChild((child) => visit(child, callback));
 }
 
 /** The paths of imported files and the names of imported modules. A worker's `new URL("./x.ts", import.meta.url)` counts too. */
 export function importsOf(path: string): string[] {
   const text = readText(path);
-  const imported = ts.preProcessFile(text).importedFiles.map(({ fileName }) => fileName);
+  const imported = syntaxOf(path, text).imports.map((name) => (name as ts.StringLiteral).text);
   const workers = text.match(/(?<=new URL\(")\.[^"]*\.ts(?=", import\.meta\.url)/g) ?? [];
   return [...imported, ...workers].map((name) => resolve(path, name));
 }

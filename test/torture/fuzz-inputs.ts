@@ -1,5 +1,5 @@
 /** Generates HTTP input from a seed: valid requests, mutations of them, wrong framing, and well-formed but meaningless bodies. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { LEVEL } from "../../lib/core/wire/extras.ts";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import { Prng } from "../../lib/sim/prng.ts";
@@ -20,7 +20,7 @@ const NAMES = ["__proto__", "constructor", "toString", "", "\u0000", "\u001f", "
 const STRUCTURED_SHARE = 0.1;
 const PIPELINED_SHARE = 0.1;
 
-export function fuzzInput(seed: number): FuzzInput {
+export async function fuzzInput(seed: number): Promise<FuzzInput> {
   const prng = new Prng(`fuzz ${seed}`);
   if (prng.chance(STRUCTURED_SHARE)) return structured(seed);
   if (prng.chance(PIPELINED_SHARE)) {
@@ -238,7 +238,7 @@ const anyRequest: fc.Arbitrary<Buffer> = fc.oneof(
   }),
 );
 
-function structured(seed: number): FuzzInput {
-  const [bytes = Buffer.alloc(0)] = fc.sample(anyRequest, { numRuns: 1, seed });
+async function structured(seed: number): Promise<FuzzInput> {
+  const [bytes = Buffer.alloc(0)] = await fc.sample(anyRequest, { numRuns: 1, seed });
   return { what: "structured", bytes, isSingle: true };
 }

@@ -66,7 +66,7 @@ async function openLane(t: Teardown, port: number): Promise<Lane> {
 /** A seed reproduces the input, but not the contents of the store at that time. */
 async function play(lane: Lane, seed: number, figures: FuzzFigures): Promise<string[]> {
   const { node, hash: before } = lane;
-  const { bytes, isSingle, what } = fuzzInput(seed);
+  const { bytes, isSingle, what } = await fuzzInput(seed);
   const statuses = await exchange(node.port, bytes);
   lane.hash = await hashOf(node);
   tally(statuses, figures);

@@ -1,10 +1,10 @@
 /** A value that does not fit is shown from where it differs. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fromDifference, oneLine } from "../../lib/web/format.ts";
 import { holds } from "../support/property.ts";
 
-test("two different values differ within the characters that fit", (t) => {
+test("two different values differ within the characters that fit", async (t) => {
   const property = fc.property(
     fc.string({ maxLength: 80 }),
     fc.string(),
@@ -17,7 +17,7 @@ test("two different values differ within the characters that fit", (t) => {
       t.not(one, other);
     },
   );
-  holds(t, property);
+  await holds(t, property);
 });
 
 test("equal and short values are shown whole, and on one line", (t) => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { downCauseOf } from "../../lib/core/interface/problem-codes.ts";
 import { curlOf } from "../../lib/web/curl.ts";
 import { differencesIn } from "../../lib/web/keys/difference.ts";
@@ -17,11 +17,11 @@ import type { ClusterNode, NodeReport, PrimaryReport, VotersReport } from "../..
 import { compareKeys, duration, listed, size, visible } from "../../lib/web/format.ts";
 import { SEED, holds } from "../support/property.ts";
 
-test("paging through the key tree lists every key exactly once", (t) => {
+test("paging through the key tree lists every key exactly once", async (t) => {
   const key = fc
     .array(fc.constantFrom("a", "b", ":", "\u{1f642}", "\uffee"), { minLength: 1, maxLength: 4 })
     .map((parts) => parts.join(""));
-  holds(
+  await holds(
     t,
     fc.property(
       fc.uniqueArray(key, { maxLength: 30 }),
@@ -87,12 +87,12 @@ function pageOf(
   return { entries: page.filter((one) => !("isFolder" in one)), folders, ...next };
 }
 
-test("a diff marks the differing words and preserves the text", (t) => {
+test("a diff marks the differing words and preserves the text", async (t) => {
   const marked = (...texts: string[]): string[] =>
     differencesIn(texts).map((pieces) => pieces.map(({ text, differs }) => (differs ? `<${text}>` : text)).join(""));
   t.deepEqual(marked('{"at":"ten","room":1}', '{"at":"noon","room":1}'), ['{"at":<"ten">,"room":1}', '{"at":<"noon">,"room":1}']);
   t.deepEqual(marked("[1,2]", "[1,2]", "[1,3]"), ["[1,<2>]", "[1,2]", "[1,<3>]"]);
-  holds(
+  await holds(
     t,
     fc.property(fc.array(fc.string({ maxLength: 30, unit: "grapheme" }), { minLength: 2, maxLength: 4 }), (texts) => {
       assert.deepEqual(
@@ -103,8 +103,8 @@ test("a diff marks the differing words and preserves the text", (t) => {
   );
 });
 
-test("pretty-printing preserves JSON, including the spelling of numbers", (t) => {
-  holds(
+test("pretty-printing preserves JSON, including the spelling of numbers", async (t) => {
+  await holds(
     t,
     fc.property(fc.json(), (json) => assert.deepEqual(JSON.parse(prettyPrint(json)), JSON.parse(json))),
   );
@@ -164,8 +164,8 @@ test("the history of a collection names its latest members, and shows them all a
   );
 });
 
-test("fingerprints are deterministic, and differ in colour and word when shown together", (t) => {
-  holds(
+test("fingerprints are deterministic, and differ in colour and word when shown together", async (t) => {
+  await holds(
     t,
     fc.property(
       fc.uniqueArray(fc.string({ minLength: 1, unit: fc.constantFrom(..."0123456789abcdef") }), { minLength: 2, maxLength: 8 }),
@@ -179,9 +179,9 @@ test("fingerprints are deterministic, and differ in colour and word when shown t
   );
 });
 
-test("curl commands survive shell quoting for any input", (t) => {
+test("curl commands survive shell quoting for any input", async (t) => {
   const word = fc.string({ unit: "grapheme", maxLength: 20 }).filter((text) => !text.includes("\0"));
-  const requests = fc.sample(fc.tuple(word, word), { numRuns: 200, seed: SEED }).map(([value, path]) => {
+  const requests = (await fc.sample(fc.tuple(word, word), { numRuns: 200, seed: SEED })).map(([value, path]) => {
     return { method: "PUT", path: `v1/kv/${encodeURIComponent(path)}`, headers: { "X-A": `"${value}"` }, body: `@${value}` } as const;
   });
   // Use one shell for all commands. The fake curl prints its arguments, then an empty one as a separator.

@@ -56,7 +56,14 @@ export async function openRedis(from: string, isSingle: boolean): Promise<Input>
   // Without the password.
   const name = `${url.protocol}//${url.host}${url.pathname}`;
   const { createClient, RESP_TYPES } = await loadClient();
-  const client = createClient({ url: from, socket: { reconnectStrategy: false, connectTimeout: 10_000 } });
+  const client = createClient({
+    url: from,
+    // The readers expect the flat replies of RESP2, and servers before Redis 6 have no other protocol.
+    RESP: 2,
+    // By default a command fails after 5 s in the client's queue, which a slow link can exceed.
+    commandOptions: { timeout: 0 },
+    socket: { reconnectStrategy: false, connectTimeout: 10_000 },
+  });
   // Commands reject with the same error. Without a listener it would end the process.
   client.on("error", () => undefined);
   const fail = (error: unknown): never => {

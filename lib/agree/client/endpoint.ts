@@ -38,6 +38,8 @@ export class Endpoint {
     this.name = socketPath ?? new URL(address).origin;
     this.#pool = new Pool(socketPath === undefined ? this.name : "http://localhost", {
       connections: CONNECTIONS_MAX,
+      // Over TLS undici would choose HTTP/2, and all exchanges would share the fate of one connection.
+      allowH2: false,
       // Each exchange has its own deadline, and a watch may be silent for hours.
       headersTimeout: 0,
       bodyTimeout: 0,

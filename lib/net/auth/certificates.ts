@@ -4,6 +4,8 @@
  * Keys are P-256, because every TLS library supports them and a handshake costs a tenth of an RSA one. Validity starts one day in the past,
  * so that nodes whose clocks are hours behind still accept a new certificate.
  */
+// @peculiar/x509 refuses to load without it.
+import "reflect-metadata";
 import { randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import {

@@ -1,6 +1,6 @@
 /** Tries a certificate in a real handshake, in memory and in both roles. So it meets the checks of OpenSSL that its peers will apply. */
 import { X509Certificate } from "node:crypto";
-import { Duplex, PassThrough } from "node:stream";
+import { duplexPair } from "node:stream";
 import { checkServerIdentity, connect, createServer, type TLSSocket } from "node:tls";
 import { TLS_VERSION_MIN, type TlsTexts } from "./tls-files.ts";
 
@@ -28,8 +28,7 @@ export async function tryCertificate(texts: TlsTexts, host: string): Promise<Tri
 /** Resolves with the error code for the certificate in each role. */
 function shakeHands({ cert, key, ca }: TlsTexts): Promise<Omit<Trial, "name">> {
   const options = { cert, key, ca, minVersion: TLS_VERSION_MIN, rejectUnauthorized: false } as const;
-  const [up, down] = [new PassThrough(), new PassThrough()];
-  const ends = [Duplex.from({ readable: up, writable: down }), Duplex.from({ readable: down, writable: up })] as const;
+  const ends = duplexPair();
   const codeOf = ({ authorized, authorizationError }: TLSSocket) => (authorized ? undefined : String(authorizationError));
   return new Promise((resolve) => {
     const fail = ({ code, message }: NodeJS.ErrnoException): void => resolve({ server: code ?? message, client: code ?? message });

@@ -21,8 +21,10 @@ export function perAddress(timeoutMs: number): { readonly autoSelectFamilyAttemp
 export function connectorOf(tls: TlsTexts | undefined, timeoutMs: number, respondedRecently: () => boolean): buildConnector.connector {
   const secured = tls && ({ cert: tls.cert, key: tls.key, ca: tls.ca, minVersion: TLS_VERSION_MIN } as const);
   const quickMs = forSlowLinks(TIMEOUT_MS, timeoutMs);
-  const quick = buildConnector({ timeout: quickMs, ...perAddress(timeoutMs), ...secured });
-  const slow = buildConnector({ timeout: forSlowLinks(LONG_TIMEOUT_MS, timeoutMs), ...perAddress(timeoutMs), ...secured });
+  // With HTTP/2 all requests would share one connection, where a large push delays the pings.
+  const common = { allowH2: false, ...perAddress(timeoutMs), ...secured };
+  const quick = buildConnector({ timeout: quickMs, ...common });
+  const slow = buildConnector({ timeout: forSlowLinks(LONG_TIMEOUT_MS, timeoutMs), ...common });
   const noConnection = () => new Error(`no connection within ${Math.round(quickMs / 1_000)} s`);
   const congested = () => new DOMException("the link is congested, or the peer is down", "TimeoutError");
   return (options, callback) => {

@@ -136,7 +136,7 @@ export class OnceClient {
         callback(...result);
       });
     const timeouts = { headersTimeout: 0, bodyTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS, keepAliveMaxTimeout: KEEP_ALIVE_MS };
-    const pool = new Pool(url.origin, { connect, ...timeouts });
+    const pool = new Pool(url.origin, { connect, allowH2: false, ...timeouts });
     const link = { pool, basePath: url.pathname.replace(/\/$/, ""), session: keys && new SigningSession(keys), tls };
     this.#links.set(address, link);
     return link;

@@ -4,7 +4,7 @@
  * The quantiles cover the last 30 to 60 seconds. Reading does not reset them, so several scrapers do not affect each other. To achieve
  * this, two histograms are reset in turn every 30 seconds, and the older one is read.
  */
-import { monitorEventLoopDelay, type IntervalHistogram } from "node:perf_hooks";
+import { monitorEventLoopDelay, type ELDHistogram } from "node:perf_hooks";
 import type { SummarySample } from "../../runtime/metrics.ts";
 
 export interface LoopLag {
@@ -43,7 +43,7 @@ export function createLoopLag(): LoopLag {
   };
 }
 
-function startHistogram(): IntervalHistogram {
+function startHistogram(): ELDHistogram {
   const histogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   histogram.enable();
   return histogram;
@@ -54,6 +54,6 @@ function lagSeconds(ns: number): number {
   return Math.max(0, ns / NS_PER_S - RESOLUTION_MS / 1000);
 }
 
-function secondsOf({ count, mean }: IntervalHistogram): number {
+function secondsOf({ count, mean }: ELDHistogram): number {
   return count === 0 ? 0 : count * lagSeconds(mean);
 }

@@ -1,6 +1,6 @@
 /** The pure decisions of an etcd group: who founds it, and which member is added, promoted or removed next. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { nextGroupChange, type GroupSituation } from "../../../lib/agree/member/group-change.ts";
 import { nextOwnStep, rosterOf, type OwnSituation } from "../../../lib/agree/member/own-step.ts";
 import { parseReport, type GroupMember, type MemberReport, type AgreementPeer } from "../../../lib/agree/member/report.ts";
@@ -69,7 +69,7 @@ test("a node that remembers a group never founds another", (t) => {
   t.is(step(report(1, { state: "empty" }), [], { isFounding: true }).kind, "found");
 });
 
-test("nodes with different peer lists and late reports found exactly one group", (t) => {
+test("nodes with different peer lists and late reports found exactly one group", async (t) => {
   const node = fc.nat({ max: 4 });
   const events = fc.array(fc.record({ from: node, to: node, age: fc.nat({ max: 3 }) }), { minLength: 40, maxLength: 150 });
   // Each node but the first lists an earlier one, and the order of the addresses is arbitrary.
@@ -97,7 +97,7 @@ test("nodes with different peer lists and late reports found exactly one group",
     for (let i = 0; i < 250; i++) deliver({ from: i % 5, to: Math.floor(i / 5) % 5, age: 0 });
     return founded === 1 && groups.every((group) => group?.id === "g1");
   });
-  holds(t, property, { numRuns: 100 });
+  await holds(t, property, { numRuns: 100 });
 });
 
 test("a node joins only as the learner that waits at its address, and otherwise uses a relay", (t) => {

@@ -1,7 +1,7 @@
 /** Random watchers and subscribers on one node, over real sockets. Tiny chunks and batches let a few messages reach every case. */
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { STREAM_LIMITS } from "../../../lib/api/http/exchange/event-stream.ts";
 import { unreadMessageBytes } from "../../../lib/runtime/fan-out.ts";
 import { FAN_OUT } from "../../../lib/runtime/fan-out/limits.ts";
@@ -55,7 +55,7 @@ type Plan = typeof plan extends fc.Arbitrary<infer T> ? T : never;
 
 export const DELIVERY_LAW: Law = {
   title: "no event or message is lost, doubled or reordered, and a watcher that has missed one gets a reset",
-  property: fc.asyncProperty(plan, (drawn) => withTeardown((t) => play(t, drawn))) as fc.IAsyncProperty<unknown>,
+  property: fc.asyncProperty(plan, (drawn) => withTeardown((t) => play(t, drawn))) as fc.Property<unknown>,
   numRuns: 24,
 };
 

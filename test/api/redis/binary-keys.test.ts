@@ -1,7 +1,7 @@
 /** Keys that are not UTF-8, where differential.test.ts cannot see them: their spelling, events, cursors, and other nodes. */
 import { once } from "node:events";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Redis } from "ioredis";
 import { isUnderAny } from "../../../lib/agree/keys/prefix-rules.ts";
 import { parseGlob } from "../../../lib/api/commands/glob.ts";
@@ -24,16 +24,16 @@ const piece = fc.constantFrom("a", "x", "ff", "\\", "{", "}", "\0", "\xff", "\xc
 const anyBytes = fc.array(piece, { minLength: 1, maxLength: 6 }).map((pieces) => pieces.join(""));
 const nameOf = (bytes: string): string => nameOfBytes(Buffer.from(bytes, "latin1"));
 
-test("all bytes have a valid name that leads back to them, and to their slot", (t) => {
+test("all bytes have a valid name that leads back to them, and to their slot", async (t) => {
   const property = fc.property(anyBytes, fc.constantFrom(0, 7), (bytes, database) => {
     const stored = checkKey(inDatabase(database, nameOf(bytes)));
     const slots = [stored, `${membersPrefix(stored)}h1`].map((key) => partitionOf(key, SLOTS));
     return bytesOfName(nameOf(bytes)) === bytes && slots.every((slot) => slot === slotOf(bytes));
   });
-  holds(t, property, { numRuns: 2_000 });
+  await holds(t, property, { numRuns: 2_000 });
 });
 
-test("a key that matches a pattern is in exactly one of its ranges", (t) => {
+test("a key that matches a pattern is in exactly one of its ranges", async (t) => {
   const property = fc.property(anyBytes, anyBytes, fc.nat(12), (bytes, other, length) => {
     const text = `${bytes.slice(0, length)}*`;
     const pattern = parseKeyPattern(Buffer.from(text, "latin1"));
@@ -43,7 +43,7 @@ test("a key that matches a pattern is in exactly one of its ranges", (t) => {
       return pattern.matches(nameOf(key)) === matches && (!matches || ranges.length === 1);
     });
   });
-  holds(t, property, { numRuns: 2_000 });
+  await holds(t, property, { numRuns: 2_000 });
 });
 
 test("HTTP reads and writes a binary key by its one spelling", async (t) => {

@@ -9,7 +9,11 @@ import { compared, including } from "../../support/explained.ts";
 
 const MERGE = [{ prefix: "max:", policy: "max" }] as const;
 
-function connectIoredis(t: ExecutionContext, { port }: Pick<TestNode, "port">, options: { readonly password?: string } = {}): Redis {
+function connectIoredis(
+  t: ExecutionContext,
+  { port }: Pick<TestNode, "port">,
+  options: { readonly password?: string; readonly protocol?: 2 } = {},
+): Redis {
   const client = new Redis({ port, host: "127.0.0.1", ...options });
   t.teardown(() => client.disconnect());
   return client;
@@ -305,7 +309,11 @@ test("two nodes: published messages reach the subscribers on both, in order", as
   await Promise.all(nodes.map(({ ready }) => ready));
   const [one, other] = nodes.map((node) => connectIoredis(t, node)) as [Redis, Redis];
   const received = { one: [] as string[], other: [] as string[] };
-  const listener = connectIoredis(t, nodes[0]!).on("message", (channel, message) => void received.one.push(`${channel} ${message}`));
+  // Only RESP2 limits the commands of a subscriber.
+  const listener = connectIoredis(t, nodes[0]!, { protocol: 2 }).on(
+    "message",
+    (channel, message) => void received.one.push(`${channel} ${message}`),
+  );
   const far = createClient({ url: `redis://127.0.0.1:${nodes[1]!.port}`, RESP: 3 });
   far.on("error", (error) => t.log(String(error)));
   await far.connect();

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import test, { type ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { BINARY_KEY_BYTES } from "../../../lib/core/data/binary-keys.ts";
 import { ageWithEachBatch, MANY_RESTARTS } from "../../support/aging.ts";
@@ -15,6 +15,7 @@ import { DIFFERENCES } from "./differences.ts";
 import { SAMPLES } from "./growth-samples.ts";
 import { anyBinaryProgram, anyGroupProgram, anyOrderedProgram, anyProgram, anyStreamProgram, type Step } from "./random-commands.ts";
 import { connectResp, itemsOf, type Send } from "./resp-client.ts";
+import { detailsOf } from "../../support/property-details.ts";
 
 const RUNS = Number(process.env["RUNS"] ?? 100);
 
@@ -44,25 +45,25 @@ for (const protocol of ["2", "3"]) {
     const [redis, node] = await (await startBoth(t))(protocol);
     t.log(`SEED=${SEED}`);
     const property = fc.asyncProperty(anyProgram, (program) => assertSame(redis, node, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 
   test(`random programs with lists, sorted sets and databases get the same replies in RESP${protocol}`, async (t) => {
     const [redis, node] = await (await startBoth(t))(protocol);
     const property = fc.asyncProperty(anyOrderedProgram, (program) => assertSame(redis, node, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 
   test(`random programs with consumer groups get the same replies in RESP${protocol}`, async (t) => {
     const [redis, node] = await (await startBoth(t))(protocol);
     const property = fc.asyncProperty(anyGroupProgram, (program) => assertSame(redis, node, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 
   test(`random programs with streams get the same replies in RESP${protocol}`, async (t) => {
     const [redis, node] = await (await startBoth(t))(protocol);
     const property = fc.asyncProperty(anyStreamProgram, (program) => assertSame(redis, node, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 }
 
@@ -78,7 +79,7 @@ test.serial("random programs with lists and sorted sets get the same replies whe
     commands: step.commands.flatMap((words) => (isRead(words) ? [words, words, words] : [words])),
   });
   const property = fc.asyncProperty(anyOrderedProgram, (program) => assertSame(redis, node, [...first, ...program.map(readThrice)]));
-  await holdsAsync(t, property, { numRuns: RUNS / 2, unbiased: true });
+  await holdsAsync(t, property, { numRuns: RUNS / 2, plugins: [fc.unbiased()] });
 });
 
 test("the test of growth has a sample of each command that Redis documents as O(1) or O(log N)", async (t) => {
@@ -115,14 +116,14 @@ for (const protocol of ["2", "3"]) {
     const [redis, node] = (await (await startBoth(t))(protocol)).map(renaming);
     const programs = fc.oneof(anyProgram, anyOrderedProgram, anyStreamProgram, anyBinaryProgram);
     const property = fc.asyncProperty(programs, (program) => assertSame(redis!, node!, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 }
 
 test("random programs with bits and HyperLogLogs get the same replies", async (t) => {
   const [redis, node] = await (await startBoth(t))();
   const property = fc.asyncProperty(anyBinaryProgram, (program) => assertSame(redis, node, program));
-  await holdsAsync(t, property, { numRuns: RUNS, unbiased: true });
+  await holdsAsync(t, property, { numRuns: RUNS, plugins: [fc.unbiased()] });
 });
 
 test("random programs get the same replies with a new incarnation for each command, also on keys that many have written", async (t) => {
@@ -138,8 +139,8 @@ test("random programs get the same replies with a new incarnation for each comma
   const after = (past: Step[]) => fc.asyncProperty(programs, (program) => assertSame(redis, oneByOne, [...past, ...program]));
   const writesOf = (n: number) => `INCR a; HINCRBY h f 1; HSET h f${n} 1; SADD s m${n}; RPUSH l ${n}; ZADD z ${n} m${n}; XADD x 0-${n} f 1`;
   const past = Array.from({ length: MANY_RESTARTS }, (_, n) => programOf(writesOf(n + 1))).flat();
-  await holdsAsync(t, after([]), { numRuns: RUNS, unbiased: true });
-  await holdsAsync(t, after(past), { numRuns: 6, unbiased: true });
+  await holdsAsync(t, after([]), { numRuns: RUNS, plugins: [fc.unbiased()] });
+  await holdsAsync(t, after(past), { numRuns: 6, plugins: [fc.unbiased()] });
 });
 
 const CORNER_CASES = [
@@ -221,6 +222,6 @@ test("a wrong reply is not excused", async (t) => {
   const [redis, node] = await (await startBoth(t))();
   const losesAppends: Send = (name, ...rest) => (name === "APPEND" ? node("STRLEN", rest[0]!) : node(name, ...rest));
   const property = fc.asyncProperty(anyProgram, (program) => assertSame(redis, losesAppends, program));
-  const { errorInstance } = await fc.check(property, { seed: 1, unbiased: true, endOnFailure: true });
+  const { errorInstance } = await detailsOf(property, { seed: 1, plugins: [fc.unbiased()], endOnFailure: true });
   t.regex(String(errorInstance), /undocumented difference.*APPEND/);
 });

@@ -1,7 +1,7 @@
 /** Committing a draft as one batch gives the same result as applying its operations one by one. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { KvValue } from "../../../lib/core/interface/kv.ts";
 import { toKeyOperation, toKvOperation, type KeyOperation } from "../../../lib/core/interface/operation.ts";
 import { commitTo, localBackend } from "../../../lib/core/transactions/backend.ts";
@@ -89,14 +89,14 @@ test("a draft reads and commits the same state as its operations applied one by 
   );
 });
 
-test("an operation is unchanged after its trip through the public form", (t) => {
+test("an operation is unchanged after its trip through the public form", async (t) => {
   const others = fc.constantFrom<KeyOperation>(
     { kind: "check", key: "a", condition: { kind: "absent" } },
     { kind: "delete", key: "a", token: "t" },
     { kind: "members", key: "a", collection: { type: "set", changes: [] }, removesTtl: true },
   );
   const defined = (operation: KeyOperation) => new Map(Object.entries(operation).filter(([, value]) => value !== undefined));
-  holds(
+  await holds(
     t,
     fc.property(fc.oneof(anyOperation, others), (operation) =>
       assert.deepEqual(defined(toKeyOperation(toKvOperation(operation))), defined(operation)),

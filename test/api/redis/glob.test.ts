@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseGlob } from "../../../lib/api/commands/glob.ts";
 import { holds } from "../../support/property.ts";
 
@@ -23,9 +23,9 @@ test("patterns match as they do in Redis", (t) => {
   }
 });
 
-test("every match starts with the prefix, and a star matches any text", (t) => {
+test("every match starts with the prefix, and a star matches any text", async (t) => {
   const text = fc.string({ unit: fc.constantFrom("a", "b", "*", "?", "[", "]", "\\", "-", "^"), maxLength: 8 });
-  holds(
+  await holds(
     t,
     fc.property(text, text, (pattern, tried) => {
       const glob = parseGlob(pattern);

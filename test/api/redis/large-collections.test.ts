@@ -39,7 +39,7 @@ test.serial("a long list is read, searched and trimmed while others are served",
 
   await t.throwsAsync(client.multi().lrange("k", 0, -1).del("k").exec(), OVER_BUDGET);
   await t.throwsAsync(client.eval("return #redis.call('LRANGE', 'k', 0, -1)", 0), OVER_BUDGET);
-  await t.throwsAsync(client.sort("k", "ALPHA", "LIMIT", 0, 1), OVER_BUDGET);
+  await t.throwsAsync(client.sort("k", "LIMIT", 0, 1, "ALPHA"), OVER_BUDGET);
   await t.throwsAsync(grpcClient(t, port, "kvstore.proto", "kvstore.KvStore").call("Get", { key: "k" }), OVER_BUDGET);
 
   t.is(await paused(client.lrem("k", 0, NAMES.at(-1)!)), 1);
@@ -117,5 +117,5 @@ test("a page of keys ends early if their values are large, and KEYS and FLUSHDB 
   await client.flushdb();
   t.is(await client.dbsize(), 0);
   await client.sadd("s", Buffer.from([0xff]));
-  t.deepEqual(await client.sort("s", "ALPHA", "GET", "*"), [null], "a pattern that makes no valid key finds nothing");
+  t.deepEqual(await client.sort("s", "GET", "*", "ALPHA"), [null], "a pattern that makes no valid key finds nothing");
 });

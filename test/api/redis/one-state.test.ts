@@ -1,7 +1,7 @@
 /** A command, script or transaction sees one state, although it pauses after every item while others change its keys and change them back. */
 import assert from "node:assert/strict";
 import test, { type ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { NULL_ARRAY, Status } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner, type CommandRunner } from "../../../lib/api/commands/runner.ts";
@@ -129,7 +129,7 @@ async function fitsInEveryRun(t: ExecutionContext, calls: readonly Call[], numRu
     for (const { sentAt, answeredAt } of histories[0]!)
       if (histories[3]!.filter((write) => write.sentAt > sentAt && write.answeredAt < answeredAt).length > 2) undoneMeanwhile++;
   });
-  await holdsAsync(t, property, { numRuns, unbiased: true, endOnFailure: true });
+  await holdsAsync(t, property, { numRuns, plugins: [fc.unbiased()], endOnFailure: true });
   if (passSecond !== undefined) t.true(undoneMeanwhile > 0, "writes landed, and were undone, during other requests");
 }
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { longTest } from "../../support/long.ts";
 import { holdsAsync } from "../../support/property.ts";

@@ -1,5 +1,5 @@
 /** Random programs of Redis commands over a few keys, with awkward values. Strings have one character for each byte. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 export type Words = readonly string[];
 

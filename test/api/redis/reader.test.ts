@@ -1,7 +1,7 @@
 /** The parser gives the same commands wherever the packets are split. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CommandReader } from "../../../lib/api/redis/reader.ts";
 import { CommandError } from "../../../lib/api/commands/reply.ts";
 import { holds } from "../../support/property.ts";
@@ -37,9 +37,9 @@ function cut(bytes: Buffer, places: readonly number[]): Buffer[] {
 
 const places = fc.array(fc.nat(), { maxLength: 20 });
 
-test("any bytes, split anywhere, are parsed as they were sent", (t) => {
+test("any bytes, split anywhere, are parsed as they were sent", async (t) => {
   const command = fc.array(fc.uint8Array({ maxLength: 40 }), { minLength: 1, maxLength: 5 });
-  holds(
+  await holds(
     t,
     fc.property(fc.array(command, { maxLength: 6 }), places, (commands, where) => {
       const packets = cut(Buffer.concat(commands.map(encode)), where);
@@ -49,7 +49,7 @@ test("any bytes, split anywhere, are parsed as they were sent", (t) => {
   );
 });
 
-test("invalid input gives the same error wherever it is split, and never crashes the reader", (t) => {
+test("invalid input gives the same error wherever it is split, and never crashes the reader", async (t) => {
   const pieces = fc.constantFrom(
     "*1\r\n",
     "*2\r\n",
@@ -70,7 +70,7 @@ test("invalid input gives the same error wherever it is split, and never crashes
     "$",
     "\xff",
   );
-  holds(
+  await holds(
     t,
     fc.property(fc.array(pieces, { maxLength: 12 }), places, (texts, where) => {
       const bytes = Buffer.from(texts.join(""), "latin1");

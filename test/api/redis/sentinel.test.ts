@@ -19,7 +19,7 @@ import { including } from "../../support/explained.ts";
 /** No node takes over because the machine is slow. The Sentinel notices changes of the followers at a tick. */
 const PRIMARY = { primary: "jobs", failoverMs: 60_000, timeoutMs: 60_000, createTicker: createCronTicker } satisfies Partial<ServeOptions>;
 
-function connectIoredis(t: ExecutionContext, options: Redis["options"]): Redis {
+function connectIoredis(t: ExecutionContext, options: Omit<Redis["options"], "replyMapping">): Redis {
   const client = new Redis(options);
   t.teardown(() => client.disconnect());
   return client;

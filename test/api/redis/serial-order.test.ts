@@ -1,6 +1,6 @@
 /** Concurrent transactions on one node are serializable, whichever protocol they and competing writers use. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
@@ -41,7 +41,7 @@ async function runClients(seed: number, clients: readonly Client[], kv: Kv, sett
   const history: Committed[] = [];
   await Promise.all(
     clients.map(async (client, c) => {
-      for (const [i, plan] of fc.sample(anyPlan, { seed: seed + c, numRuns: 15, unbiased: true }).entries()) {
+      for (const [i, plan] of (await fc.sample(fc.noBias(anyPlan), { seed: seed + c, numRuns: 15 })).entries()) {
         const result = await client({ ...plan, id: `${c}.${i}` });
         if (result !== undefined) history.push(result);
       }

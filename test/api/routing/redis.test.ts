@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeForwardedReply, encodeForwarded } from "../../../lib/api/commands/routing/forwarded.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
@@ -53,7 +53,7 @@ for (const kind of ["agreed", "ring"] as const) {
         assert.ok(isWording || (kind === "agreed" && isMemberOrder(mismatch)), JSON.stringify({ ...mismatch, earlier: undefined }));
       }
     });
-    await holdsAsync(t, property, { numRuns: 25, unbiased: true });
+    await holdsAsync(t, property, { numRuns: 25, plugins: [fc.unbiased()] });
     t.is(routed.kv.status().keys, 0);
   });
 }

@@ -1,7 +1,7 @@
 /** Scripts give the same replies on a node as on a real redis-server. */
 import assert from "node:assert/strict";
 import test, { type ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { startTestNode } from "../../support/nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { startRedisServer } from "../redis/compare.ts";

@@ -1,7 +1,7 @@
 /** Commands share a commit, but no failure: what each returns, and what peers see of it, is the same as if it had run alone. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { toCommandError, type Reply } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";

@@ -2,4 +2,4 @@
 import { runCell, type CellTask } from "./cell.ts";
 
 await runCell(JSON.parse(process.argv[2] ?? "{}") as CellTask, (report) => process.send?.(report));
-process.disconnect();
+process.disconnect?.();

@@ -1,7 +1,7 @@
 /** What a reader makes of a file depends neither on the file's size nor on where its chunks end. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { JsonSplitter, type Part } from "../../../lib/client/formats/json-splitter.ts";
 import { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { FormatError } from "../../../lib/client/formats/records.ts";
@@ -47,7 +47,7 @@ test("any file, valid or not, gives the same records, warnings and errors in any
   await holdsAsync(t, property, { numRuns: 1_500 });
 });
 
-test("the JSON splitter finds the parts that JSON.parse finds", (t) => {
+test("the JSON splitter finds the parts that JSON.parse finds", async (t) => {
   const property = fc.property(fc.jsonValue(), chunkSizes, fc.constantFrom(0, 2), (given, sizes, indent) => {
     const text = JSON.stringify(given, null, indent);
     const value = JSON.parse(text) as unknown;
@@ -67,7 +67,7 @@ test("the JSON splitter finds the parts that JSON.parse finds", (t) => {
     const lines = text.split("\n");
     for (const part of parts) assert.ok(lines[part.line - 1]!.includes(part.text.split("\n")[0]!));
   });
-  holds(t, property);
+  await holds(t, property);
 });
 
 test("the format is detected by what comes after a large first value", async (t) => {

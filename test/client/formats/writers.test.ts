@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { NativeWriter } from "../../../lib/client/formats/native-format.ts";
 import { FormatError } from "../../../lib/client/formats/records.ts";
 import { LOSSY_FORMATS, LossyWriter } from "../../../lib/client/formats/writers.ts";

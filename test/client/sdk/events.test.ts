@@ -1,7 +1,7 @@
 /** Parsing of server-sent events. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readEvents, type StreamEvent } from "../../../lib/client/sdk/watch.ts";
 import { holdsAsync } from "../../support/property.ts";
 

@@ -3,7 +3,7 @@
  * its graph may contain no mode.
  */
 import test from "ava";
-import ts from "typescript";
+import * as ts from "typescript/ast";
 import { importsOf, parse, staticImportsOf, visit } from "../../tidy/source.ts";
 import { compared, including } from "../../support/explained.ts";
 

@@ -1,6 +1,6 @@
 /** Slicing JSON text, and passing values as text, must preserve every value exactly. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { elementsIn, nameIn, slicesOf, valuesAsTexts } from "../../../lib/client/sdk/json-text.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
@@ -8,8 +8,8 @@ import { holdsAsync, holds } from "../../support/property.ts";
 
 const json = fc.tuple(fc.jsonValue(), fc.constantFrom(undefined, 1)).map(([value, indent]) => JSON.stringify(value, undefined, indent));
 
-test("arrays and objects can be split and rejoined", (t) => {
-  holds(
+test("arrays and objects can be split and rejoined", async (t) => {
+  await holds(
     t,
     fc.property(fc.array(json), fc.array(fc.string()), (texts, names) => {
       const space = [" ", ""][texts.length % 2];
@@ -21,8 +21,8 @@ test("arrays and objects can be split and rejoined", (t) => {
   );
 });
 
-test("valuesAsTexts changes only properties named value", (t) => {
-  holds(
+test("valuesAsTexts changes only properties named value", async (t) => {
+  await holds(
     t,
     fc.property(json, fc.string(), (text, other) => {
       const received = valuesAsTexts(`{"entries": [{"key":${JSON.stringify(other)}, "value" : ${text}, "a":["value"]}],"n":1.0}`);

@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
-import { Duplex, PassThrough } from "node:stream";
+import { duplexPair } from "node:stream";
 import { createServer as createTlsServer } from "node:tls";
 import { promisify } from "node:util";
 import test from "ava";
@@ -49,13 +49,13 @@ test("plain bytes in place of the response leave the outcome unknown", async (t)
   const secure = createTlsServer({ cert: readFileSync(cert), key: readFileSync(key) });
   // A relay, because a TLS socket takes over the connection below it.
   const server = createServer((socket) => {
-    const [inner, toClient] = [new PassThrough(), new PassThrough()];
-    socket.on("error", () => undefined).pipe(inner);
-    toClient.pipe(socket);
+    const [outer, inner] = duplexPair();
+    socket.on("error", () => undefined).pipe(outer);
+    outer.pipe(socket);
     secure.once("secureConnection", (tls) =>
       tls.on("error", () => undefined).once("data", () => socket.end("HTTP/1.1 502 Bad Gateway\r\n\r\n")),
     );
-    secure.emit("connection", Duplex.from({ readable: inner, writable: toClient }));
+    secure.emit("connection", inner);
   });
   const url = `https://localhost:${await serveDuring(t, server)}`;
   const http = createHttp({ ca: readFileSync(ca, "utf8"), idleTimeoutMs: PATIENCE_MS });

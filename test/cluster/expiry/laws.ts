@@ -3,7 +3,7 @@
  * by itself here, because each waits for a peer that never answers.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { emptySummary } from "../../../lib/core/collections/rows.ts";
 import { CommandNodes } from "../../core/collections/command-nodes.ts";
 

@@ -3,7 +3,7 @@
  * them have reached which node. It knows no dots, shares or tokens.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CONTESTED, CONTESTED_MEMBER, TOTALS } from "../../../lib/core/collections/rows.ts";
 import type { MemberChange } from "../../../lib/core/interface/collections.ts";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";

@@ -1,7 +1,7 @@
 /** A collection's `expire` event comes once, at its deadline, whenever its entries are removed. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { change, rowKeys, set, startNodes, write } from "../../core/collections/support.ts";
 import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";

@@ -1,6 +1,6 @@
 /** Paged listings with folders, bounds and both directions, compared with a simple scan of all keys. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { KvRangeOptions } from "../../../lib/core/interface/kv.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode } from "../../support/driven-nodes.ts";

@@ -4,7 +4,7 @@ import test from "ava";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
 import { toKeyOperation } from "../../../lib/core/interface/operation.ts";
 import { INBOX_MAX } from "../../../lib/cluster/node/node.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvEvent, KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";

@@ -1,7 +1,7 @@
 /** The rule of cluster identity: each line of its table, and the properties that follow from it. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ClusterIdentity, judge, type Claim, type Verdict } from "../../../lib/cluster/membership/cluster-identity.ts";
 import { decodeRemembered, encodeRemembered, type SavedCluster } from "../../../lib/core/wire/member-gossip.ts";
 import { holds } from "../../support/property.ts";
@@ -49,33 +49,33 @@ test("each line of the table", (t) => {
   for (const [situation, a, b, verdict] of TABLE) t.is(judge(a, b), verdict, situation);
 });
 
-test("both nodes reach the same verdict", (t) => {
-  holds(
+test("both nodes reach the same verdict", async (t) => {
+  await holds(
     t,
     fc.property(anyClaim, anyClaim, (a, b) => judge(a, b) === judge(b, a)),
     MANY,
   );
 });
 
-test("nothing that one cluster claims can merge it with another that does not know it", (t) => {
+test("nothing that one cluster claims can merge it with another that does not know it", async (t) => {
   const property = fc.property(anyClaim, flag, flag, (theirs, isNew, isNamed) => {
     fc.pre(theirs.ids.length > 0 && !theirs.isAlone);
     return judge(claim(["own-----"], { isNew, name: isNamed ? "own" : "" }), theirs) === "apart";
   });
-  holds(t, property, MANY);
+  await holds(t, property, MANY);
 });
 
-test("an unnamed joining node takes an id only from a node in its flags", (t) => {
+test("an unnamed joining node takes an id only from a node in its flags", async (t) => {
   const property = fc.property(anyClaim, anyClaim, (ours, theirs) => {
     fc.pre(theirs.ids.length > 0);
     return judge({ ...ours, ids: [], name: "", isJoining: true }, theirs) === (ours.listsYou ? "together" : "not-yet");
   });
-  holds(t, property, MANY);
+  await holds(t, property, MANY);
 });
 
 const anyKept: fc.Arbitrary<SavedCluster> = fc.record({ ids: anyIds, isAlone: flag, name: anyName });
 
-test("after a meeting the two share an id, and a node that has members keeps all of its ids", (t) => {
+test("after a meeting the two share an id, and a node that has members keeps all of its ids", async (t) => {
   const started = fc.tuple(anyKept, flag, fc.constantFrom(undefined, "drawn-1-", "drawn-2-")).map(([saved, isEmpty, drawn]) => {
     const identity = new ClusterIdentity(saved.name!, saved, isEmpty);
     if (!identity.hasId && drawn !== undefined) identity.form(drawn);
@@ -93,10 +93,10 @@ test("after a meeting the two share an id, and a node that has members keeps all
     ] as const)
       assert.ok(before.isAlone || before.ids.every((id) => after.ids.includes(id)));
   });
-  holds(t, property, MANY);
+  await holds(t, property, MANY);
 });
 
-test("a folder keeps its ids unless it starts under a new name, and never gets them back", (t) => {
+test("a folder keeps its ids unless it starts under a new name, and never gets them back", async (t) => {
   const property = fc.property(anyName, fc.array(anyName, { maxLength: 4 }), (first, names) => {
     let saved: SavedCluster = { ids: [X], isAlone: false, name: first };
     for (const name of names) {
@@ -105,7 +105,7 @@ test("a folder keeps its ids unless it starts under a new name, and never gets t
     }
     return saved.ids.length === 1 && saved.ids.includes(X) === names.every((name) => name === "" || name === first);
   });
-  holds(t, property, MANY);
+  await holds(t, property, MANY);
 });
 
 test("a folder of 0.2.0, which has not recorded its name, keeps its ids", (t) => {

@@ -1,6 +1,6 @@
 /** Liveness gossip, and the choice of neighbours in a large cluster. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { LivenessGossip } from "../../../lib/cluster/membership/liveness-gossip.ts";
 import { neighboursOf, PING_ALL_MAX } from "../../../lib/cluster/membership/neighbours.ts";
 import { holds } from "../../support/property.ts";
@@ -9,8 +9,8 @@ import { everyOf } from "../../support/explained.ts";
 const IDS = ["a", "b", "c"];
 const SILENT_MS = 60_000;
 
-test("ages grow as they are forwarded, so a member never appears more recently seen than it was", (t) => {
-  holds(
+test("ages grow as they are forwarded, so a member never appears more recently seen than it was", async (t) => {
+  await holds(
     t,
     fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(9_999)), { maxLength: 30 }), (steps) => {
       const tellers = [new LivenessGossip(), new LivenessGossip(), new LivenessGossip()];

@@ -1,6 +1,6 @@
 /** The member list converges in any delivery order, and a running member can refute its removal. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeRemembered, encodeRemembered, type GossipMember } from "../../../lib/core/wire/member-gossip.ts";
 import { MemberList } from "../../../lib/cluster/membership/member-list.ts";
 import { holds } from "../../support/property.ts";
@@ -19,8 +19,8 @@ const anyRow: fc.Arbitrary<GossipMember> = fc.record({
   addresses: fc.constant([]),
 });
 
-test("merging the same lists gives the same members, in any order and with repetitions", (t) => {
-  holds(
+test("merging the same lists gives the same members, in any order and with repetitions", async (t) => {
+  await holds(
     t,
     fc.property(fc.array(anyRow, { maxLength: 12 }), fc.nat(), (rows, seed) => {
       // A node issues one row per version. Other nodes can only mark that row as gone.

@@ -1,7 +1,7 @@
 /** Membership properties: for any address spelling, start order and ping order, each other node is listed exactly once. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { holds } from "../../support/property.ts";
 import { LOCAL, MultiAddressNodes, type MultiAddressNode } from "./multi-address-nodes.ts";
 
@@ -36,8 +36,8 @@ function expected(world: MultiAddressNodes, node: number): number[] {
   );
 }
 
-test("the members are exactly the other nodes, each once", (t) => {
-  holds(
+test("the members are exactly the other nodes, each once", async (t) => {
+  await holds(
     t,
     fc.property(anyNodes, anyHistory, (nodes, history) => {
       const world = new MultiAddressNodes(nodes);
@@ -55,7 +55,7 @@ test("the members are exactly the other nodes, each once", (t) => {
   );
 });
 
-test("nodes started in any order have all met once their pings arrive, and each is reported up once", (t) => {
+test("nodes started in any order have all met once their pings arrive, and each is reported up once", async (t) => {
   const anyOrder = fc.array(fc.nat(1_000), { maxLength: 60 });
   /** The usual setup: each node lists all others, by any of their addresses. */
   const anyCluster = anyNodes.map((nodes) =>
@@ -66,7 +66,7 @@ test("nodes started in any order have all met once their pings arrive, and each 
       ],
     })),
   );
-  holds(
+  await holds(
     t,
     fc.property(anyCluster, anyOrder, (nodes, choices) => {
       const world = new MultiAddressNodes(nodes);
@@ -89,9 +89,9 @@ test("nodes started in any order have all met once their pings arrive, and each 
   );
 });
 
-test("nodes discovered through a broker become members exactly once, regardless of their peer lists", (t) => {
+test("nodes discovered through a broker become members exactly once, regardless of their peer lists", async (t) => {
   const anyOrder = fc.array(fc.nat(1_000), { maxLength: 60 });
-  holds(
+  await holds(
     t,
     fc.property(anyNodes, anyOrder, (nodes, choices) => {
       const world = new MultiAddressNodes(nodes);

@@ -1,7 +1,7 @@
 /** The laws of who replaces a member, and of how twins that cannot meet notice each other. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemberList } from "../../../lib/cluster/membership/member-list.ts";
 import { whyReplaced, type Answer } from "../../../lib/cluster/membership/replacement.ts";
 import { isRenamedCopy } from "../../../lib/cluster/replica/identity.ts";
@@ -32,23 +32,23 @@ const anyAnswer: fc.Arbitrary<Answer> = fc.record({
   hasCoexisted: fc.boolean(),
 });
 
-test("no member is replaced by a node that ran beside it, or by a poller with another name", (t) => {
+test("no member is replaced by a node that ran beside it, or by a poller with another name", async (t) => {
   const law = fc.property(anyRow, anyAnswer, (row, answer) => {
     assert.equal(whyReplaced(row, { ...answer, hasCoexisted: true }), undefined);
     assert.equal(whyReplaced(row, { ...answer, isPolled: true, name: "three" }), undefined);
   });
-  holds(t, law, { numRuns: 2_000 });
+  await holds(t, law, { numRuns: 2_000 });
 });
 
-test("a new node in a member's place replaces it if it advertises the same address, and as a poller has the same name", (t) => {
+test("a new node in a member's place replaces it if it advertises the same address, and as a poller has the same name", async (t) => {
   const law = fc.property(anyRow, anyAnswer, (row, answer) => {
     const inPlace = { ...answer, expected: ID, hasCoexisted: false, ...(answer.isPolled === true && { name: row.name }) };
     assert.equal(whyReplaced({ ...row, addresses: [answer.address] }, inPlace), "advertises its address");
   });
-  holds(t, law, { numRuns: 500 });
+  await holds(t, law, { numRuns: 500 });
 });
 
-test("each kind of route is recognised, and gives its address back", (t) => {
+test("each kind of route is recognised, and gives its address back", async (t) => {
   const law = fc.property(anyAddress, fc.uint8Array({ minLength: 8, maxLength: 8 }), (address, bytes) => {
     const id = Buffer.from(bytes).toString("latin1");
     const routes = [address, polledRoute(address, id), borrowedRoute(borrowedRoute(address, ID), id)];
@@ -62,7 +62,7 @@ test("each kind of route is recognised, and gives its address back", (t) => {
     );
     assert.equal(dialledAt(routes[2]!), address);
   });
-  holds(t, law);
+  await holds(t, law);
 });
 
 /** A process with the shared id, which checks each list for a twin before it merges it, as a node does. */
@@ -82,7 +82,7 @@ function processOf(number: number, wallMs: number, { name = "shop", address = "h
 const hubList = () => new MemberList(() => ({ id: "hub-----", name: "hub", instance: "hub-----", address: "hub" }), false, [], 1);
 const anyStartMs = fc.integer({ min: 1, max: 20 }).map((seconds) => 1_000 * seconds);
 
-test("the rows of earlier runs make no twin, however late and often they come, and whatever the clocks said", (t) => {
+test("the rows of earlier runs make no twin, however late and often they come, and whatever the clocks said", async (t) => {
   const law = fc.property(
     fc.array(anyStartMs, { minLength: 1, maxLength: 5 }),
     anyStartMs,
@@ -101,10 +101,10 @@ test("the rows of earlier runs make no twin, however late and often they come, a
       assert.equal(own.id, ID);
     },
   );
-  holds(t, law, { numRuns: 4_000 });
+  await holds(t, law, { numRuns: 4_000 });
 });
 
-test("twins that call one hub in any order end with different ids, and one keeps the old", (t) => {
+test("twins that call one hub in any order end with different ids, and one keeps the old", async (t) => {
   const anyTwins = fc.array(fc.tuple(anyStartMs, fc.constantFrom("shop", "shop", "image", "lan")), { minLength: 2, maxLength: 5 });
   const law = fc.property(anyTwins, fc.array(fc.nat(4), { maxLength: 12 }), (starts, order) => {
     const twins = starts.map(([startMs, name], number) => processOf(number, startMs, { name }));
@@ -118,10 +118,10 @@ test("twins that call one hub in any order end with different ids, and one keeps
     const ids = twins.map(({ own }) => own.id);
     assert.deepEqual([new Set(ids).size, ids.includes(ID)], [twins.length, true]);
   });
-  holds(t, law, { numRuns: 1_000 });
+  await holds(t, law, { numRuns: 1_000 });
 });
 
-test("twins with different names separate in two rounds of pings, unless they start in the same millisecond", (t) => {
+test("twins with different names separate in two rounds of pings, unless they start in the same millisecond", async (t) => {
   const law = fc.property(
     fc.uniqueArray(anyStartMs, { minLength: 2, maxLength: 8 }),
     fc.array(fc.nat(7), { maxLength: 12 }),
@@ -137,7 +137,7 @@ test("twins with different names separate in two rounds of pings, unless they st
       assert.deepEqual([new Set(ids).size, ids.includes(ID)], [twins.length, true]);
     },
   );
-  holds(t, law, { numRuns: 1_000 });
+  await holds(t, law, { numRuns: 1_000 });
 });
 
 test("a newer row with another name makes a twin only of a node that joins, and only if both names were given", (t) => {

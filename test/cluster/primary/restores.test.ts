@@ -1,7 +1,7 @@
 /** Random schedules of a restore beside old folders, played as scenarios. A failure prints its scenario. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { holdsAsync } from "../../support/property.ts";
 import { playText } from "./scenario.ts";
 

@@ -1,7 +1,7 @@
 /** The laws of the quorum, and of the list that the nodes pass on. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Self } from "../../../lib/cluster/membership/ping-sender.ts";
 import type { ElectionPeer } from "../../../lib/cluster/primary/peer.ts";
 import { Voters } from "../../../lib/cluster/primary/voters/voters.ts";
@@ -33,7 +33,7 @@ const anyPeer = fc.record({
   value: fc.nat(5),
 });
 
-test("a value is agreed if a majority of the seats counts and has reached it, or if every seat has", (t) => {
+test("a value is agreed if a majority of the seats counts and has reached it, or if every seat has", async (t) => {
   const property = fc.property(fc.integer({ min: 1, max: 5 }), anyPeer, fc.array(anyPeer, { maxLength: 8 }), (size, own, others) => {
     const listAt = (epoch: number) => listWith(1, Array<number>(size).fill(epoch));
     const peers = others.map(({ seat, epoch, counts }) => ({ voter: stateOf(`n${seat}`, listAt(epoch), counts) }) as ElectionPeer);
@@ -45,14 +45,14 @@ test("a value is agreed if a majority of the seats counts and has reached it, or
       assert.equal(agreed >= value, hasMajority || seats(reached) === size);
     }
   });
-  holds(t, property, { numRuns: 1_000 });
+  await holds(t, property, { numRuns: 1_000 });
 });
 
 const anyList = fc
   .tuple(fc.integer({ min: 1, max: 3 }), fc.array(fc.nat(3), { minLength: 3, maxLength: 4 }))
   .map(([term, epochs]) => listWith(term, epochs));
 
-test("lists merge in any order, and a voter counts only while its list and its epoch are the newest", (t) => {
+test("lists merge in any order, and a voter counts only while its list and its epoch are the newest", async (t) => {
   const property = fc.property(anyList, fc.array(anyList, { maxLength: 4 }), (own, others) => {
     const merged = (first: VoterList, lists: readonly VoterList[]): Voters => {
       const voters = votersOf(first, true);
@@ -68,5 +68,5 @@ test("lists merge in any order, and a voter counts only while its list and its e
     );
     assert.equal(revision > 0, JSON.stringify(list) !== JSON.stringify(own), "each change is saved");
   });
-  holds(t, property, { numRuns: 1_000 });
+  await holds(t, property, { numRuns: 1_000 });
 });

@@ -1,6 +1,6 @@
 /** Pushing to all peers, and write quorums: a client gets its reply when enough peers hold the whole write, or at the timeout. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Message, Push, PushAck } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeSiblings } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { formatDot, type Dot } from "../../../lib/core/data/dot.ts";

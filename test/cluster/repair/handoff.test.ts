@@ -1,7 +1,7 @@
 /** Marks and receipts, without a network. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Freeze, Receipts } from "../../../lib/cluster/repair/handoff.ts";
 import { createRandom } from "../../support/deterministic.ts";
 import { holds } from "../../support/property.ts";
@@ -18,7 +18,7 @@ test("only a receipt for the current freeze proves it", (t) => {
   t.false(freeze.isProvenBy([first]));
 });
 
-test("a receipt needs the same mark at the start of the repair, on its last page, and in the latest ping", (t) => {
+test("a receipt needs the same mark at the start of the repair, on its last page, and in the latest ping", async (t) => {
   const mark = fc.constantFrom("first---", "second--", undefined);
   const property = fc.property(mark, mark, mark, fc.boolean(), (atStart, onLastPage, latest, isRevoked) => {
     const receipts = new Receipts();
@@ -33,5 +33,5 @@ test("a receipt needs the same mark at the start of the repair, on its last page
     const isProof = latest !== undefined && atStart === latest && onLastPage === latest && !isRevoked;
     assert.deepEqual(receipts.issued, isProof ? [latest] : []);
   });
-  holds(t, property, { numRuns: 500 });
+  await holds(t, property, { numRuns: 500 });
 });

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { MergeOutcome } from "../../../lib/core/store/change.ts";
 import type { RepairAnswer } from "../../../lib/core/wire/message.ts";

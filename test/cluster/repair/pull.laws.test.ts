@@ -3,7 +3,7 @@
  * from all others, their bytes and contexts are equal, no acknowledged write is lost, and no deleted value is back.
  */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { histories } from "../../support/histories.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { World } from "../../support/world.ts";

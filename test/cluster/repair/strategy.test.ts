@@ -1,7 +1,7 @@
 /** Choosing a repair strategy from prior knowledge and cost. An ordinary outage never needs a sketch. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import { differencesAtMost, dotsShownBy, initialStrategy, nextCells, type StoreState } from "../../../lib/cluster/repair/strategy.ts";
 import { cellsFor, SKETCH_CELLS_MAX } from "../../../lib/cluster/repair/sketch.ts";
@@ -47,9 +47,9 @@ test("an empty node requests everything", (t) => {
   t.is(initialStrategy({ context: new Context(), count: 0 }, { count: 1_000_000 }, OPTIONS).kind, "full");
 });
 
-test("contexts and counts bound the difference: new keys count once, rewritten ones twice, deleted ones once", (t) => {
+test("contexts and counts bound the difference: new keys count once, rewritten ones twice, deleted ones once", async (t) => {
   const size = { max: 200 };
-  holds(
+  await holds(
     t,
     fc.property(fc.nat(size), fc.nat(size), fc.nat(size), fc.nat(size), (inserted, rewritten, deleted, mine) => {
       const [a, b] = [new Context(), new Context()];

@@ -1,7 +1,7 @@
 /** Verification succeeds exactly when we hold what the peer held, even during writes. Two errors never cancel out. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { ReceivedDots, Verification, type CheckResult } from "../../../lib/cluster/repair/verification.ts";
@@ -119,7 +119,7 @@ test("the result describes the state at the start, despite writes during the sca
     ),
     put: fc.boolean(),
   });
-  holds(
+  await holds(
     t,
     fc.property(fc.array(fc.array(change, { maxLength: 10 }), { minLength: 5, maxLength: 5 }), fc.boolean(), (slices, lacking) => {
       const named = new ReceivedDots(mine);

@@ -1,7 +1,7 @@
 /** Two nodes run on copies of one data folder. Exactly one of them changes its id and incarnation. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Replica } from "../../../lib/cluster/replica/replica.ts";

@@ -1,7 +1,7 @@
 /** Two clusters on one network, and operators who make mistakes: no data crosses from one to the other. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { attentionOfMembers } from "../../../lib/server/observability/attention.ts";
 import { type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -50,7 +50,7 @@ const MISTAKES: Readonly<Record<string, (site: DrivenSite, address: string, fold
 
 test("no sequence of mistakes at two members' addresses mixes the data of the clusters", async (t) => {
   const mistake = fc.record({ what: fc.constantFrom(...Object.keys(MISTAKES)), downSeconds: fc.nat(12), thenSeconds: fc.nat(12) });
-  const property = fc.asyncProperty(mistake, mistake, async (...mistakes) => {
+  const property = fc.asyncProperty(fc.tuple(mistake, mistake), async (mistakes) => {
     const site = await twoClusters();
     for (const [i, { what, downSeconds, thenSeconds }] of mistakes.entries()) {
       const address = X[i + 1]!;

@@ -1,6 +1,6 @@
 /** How a ring gets its first table and its first ready copies, and what a node that has lost its folder does instead. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { compareLayouts } from "../../../lib/cluster/ring/layout.ts";
 import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
 import { TABLE } from "../../../lib/core/partitions/partition-rows.ts";
@@ -113,13 +113,13 @@ test("if it is cut off, its own ring gives way later, and the writes of both sur
   t.is(cluster.world.ledger.records.filter(({ fate, uncertain }) => fate === "live" && !uncertain).length, 24);
 });
 
-test("layouts are totally ordered, and an edit never makes one lose", (t) => {
+test("layouts are totally ordered, and an edit never makes one lose", async (t) => {
   const rank = fc.record({
     origin: fc.constantFrom("a", "b", "c"),
     version: fc.integer({ min: 1, max: 3 }),
     hash: fc.constantFrom("x", "y"),
   });
-  holds(
+  await holds(
     t,
     fc.property(rank, rank, rank, (a, b, c) => {
       const isAntisymmetric = Math.sign(compareLayouts(a, b)) + Math.sign(compareLayouts(b, a)) === 0;

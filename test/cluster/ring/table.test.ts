@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   compareTables,
   decodeTable,
@@ -53,8 +53,8 @@ const anyTable = fc
     ),
   );
 
-test("each partition has its copies on different nodes, and the nodes differ by at most one assignment", (t) => {
-  holds(
+test("each partition has its copies on different nodes, and the nodes differ by at most one assignment", async (t) => {
+  await holds(
     t,
     fc.property(anyTable, (table) => {
       for (const ids of table.holders) assert.equal(new Set(ids).size, Math.min(table.copies, table.nodes.length));
@@ -78,8 +78,8 @@ test("from 3 to 26 nodes, the fullest is at most 10 % above the mean, and a leav
   }
 });
 
-test("a join moves assignments only to the newcomer, and no more than its share", (t) => {
-  holds(
+test("a join moves assignments only to the newcomer, and no more than its share", async (t) => {
+  await holds(
     t,
     fc.property(anyTable, (table) => {
       const after = withNode(table, nodeOf(999));
@@ -106,8 +106,8 @@ test("with three copies of 64 partitions, a leave after other joins and leaves m
   }
 });
 
-test("a replacement inherits exactly the assignments of the old node", (t) => {
-  holds(
+test("a replacement inherits exactly the assignments of the old node", async (t) => {
+  await holds(
     t,
     fc.property(anyTable, (table) => {
       const old = table.nodes[0]!.id;
@@ -137,9 +137,9 @@ test("the higher version wins, and competing edits are ordered alike everywhere"
   t.is(withNode(one, nodeOf(3)), one);
 });
 
-test("changed bytes decode to a usable table or are rejected as malformed", (t) => {
+test("changed bytes decode to a usable table or are rejected as malformed", async (t) => {
   const encoded = encodeTable(withoutNode(firstTable(nodesOf(5), 3, 8), nodeOf(1).id));
-  holds(
+  await holds(
     t,
     fc.property(fc.nat(encoded.length - 1), fc.nat(255), (at, byte) => {
       try {

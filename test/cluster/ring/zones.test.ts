@@ -1,7 +1,7 @@
 /** The layout table with zones, and rings whose nodes have or get zones. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeTable,
   encodeTable,
@@ -58,7 +58,7 @@ const anyLetters = (minLength: number, maxLength: number) =>
     .constantFrom("ab", "abc", "aaabbc", "abcde", "ab-")
     .chain((some) => fc.array(fc.constantFrom(...some), { minLength, maxLength, size: "max" }));
 
-test("up to 100 nodes: after any edit the copies are in different zones, a zone's nodes are even, and the table is stable", (t) => {
+test("up to 100 nodes: after any edit the copies are in different zones, a zone's nodes are even, and the table is stable", async (t) => {
   const anyEdit = fc.record({ kind: fc.constantFrom("join", "leave", "copies", "leave without zones"), pick: fc.nat(1_000) });
   const property = fc.property(
     anyLetters(5, 104),
@@ -78,14 +78,14 @@ test("up to 100 nodes: after any edit the copies are in different zones, a zone'
       }
     },
   );
-  holds(t, property, { numRuns: 25 });
+  await holds(t, property, { numRuns: 25 });
 });
 
 function choices(ids: readonly string[], count: number): string[][] {
   return count === 0 ? [[]] : ids.flatMap((id, at) => choices(ids.slice(at + 1), count - 1).map((rest) => [id, ...rest]));
 }
 
-test("no table that suits the zones is more even, or as even with fewer moves", (t) => {
+test("no table that suits the zones is more even, or as even with fewer moves", async (t) => {
   const property = fc.property(anyLetters(2, 6), anyLetters(6, 6), fc.integer({ min: 1, max: 4 }), (letters, former, copies) => {
     const zones = zonesOf(letters);
     const table = firstTable(nodesOf(letters.length), copies, 4, zonesOf(former));
@@ -101,7 +101,7 @@ test("no table that suits the zones is more even, or as even with fewer moves", 
     fc.pre(new Set(zones.values()).size < zones.size && allowed.length <= 12);
     assert.equal(costOf(withZones(table, zones).holders), best([]));
   });
-  holds(t, property, { numRuns: 40 });
+  await holds(t, property, { numRuns: 40 });
 });
 
 test("in three zones with three copies, a join and a leave move only that node's share, within its zone", (t) => {

@@ -1,6 +1,6 @@
 /** Unwritten summaries (derived.ts), recent pages (recent-pages.ts) and coalesced changes (coalesce.ts) alter no result. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { memberKey } from "../../../lib/core/collections/entries.ts";
 import { rebuildDerived } from "../../../lib/core/collections/rebuild.ts";
 import { withRecentPages } from "../../../lib/core/collections/pages/recent-pages.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { copyOf } from "../../../lib/core/collections/changes.ts";
 import { atOnce } from "../../../lib/core/steps.ts";
 import { withNamesRead } from "../../../lib/core/collections/difference.ts";

@@ -61,8 +61,8 @@ test.serial("kept pages own their bytes, and hold at most 32 MiB", (t) => {
 });
 
 const LAWS = {
-  counts: "(await fc.check(COUNT_LAW, { seed: 1, numRuns: 400, endOnFailure: true })).failed",
-  reads: "(await fc.check(READ_LAW, { seed: 1, numRuns: 400, endOnFailure: true })).failed",
+  counts: "(await detailsOf(COUNT_LAW, { seed: 1, numRuns: 400, endOnFailure: true })).failed",
+  reads: "(await detailsOf(READ_LAW, { seed: 1, numRuns: 400, endOnFailure: true })).failed",
   view: "await checkOutdatedView().then(() => false, () => true)",
   scrub: "await checkPagesAfterScrub().then(() => false, () => true)",
 };
@@ -97,7 +97,7 @@ for (const [name, law, file, right, wrong] of BUGS)
     mkdirSync(join(ROOT, "node_modules/.cache"), { recursive: true });
     const folder = mkdtempSync(join(ROOT, "node_modules/.cache/planted-"));
     t.teardown(() => rmSync(folder, { recursive: true }));
-    const contents = `import fc from "fast-check";
+    const contents = `import { detailsOf } from "./support/property-details.ts";
       import { COUNT_LAW } from "./storage/count-law.ts";
       import { checkOutdatedView, checkPagesAfterScrub, READ_LAW } from "./core/collections/read-laws.ts";
       import { countInSmallSteps } from "./support/small-steps.ts";

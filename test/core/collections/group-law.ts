@@ -1,6 +1,6 @@
 /** A consumer group against its model, under random schedules of commands and replication on three nodes. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { rebuildDerived } from "../../../lib/core/collections/rebuild.ts";
 import { ORDER, TALLY } from "../../../lib/core/collections/rows.ts";
 import { higherId, parseStreamId } from "../../../lib/core/collections/stream-records.ts";

@@ -1,6 +1,6 @@
 /** With one history, every copy hides what a deletion in steps has seen, whatever the order in which its entries arrive or are undone. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { intentKey, memberKey } from "../../../lib/core/collections/entries.ts";
 import { rebuildDerived } from "../../../lib/core/collections/rebuild.ts";
 import { CLEARING } from "../../../lib/core/collections/rows.ts";
@@ -64,7 +64,7 @@ async function createPair(members: readonly number[]) {
 const anyChange = fc.oneof(fc.uniqueArray(fc.nat(8), { maxLength: 4 }), fc.constant("hide" as const), fc.constant("step" as const));
 const anyPush = fc.record({
   changes: fc.array(anyChange, { maxLength: 4 }),
-  order: fc.infiniteStream(fc.nat()),
+  order: fc.iterator(fc.nat(), { minLength: Infinity }),
   undoneAfter: fc.option(fc.nat(12)),
 });
 

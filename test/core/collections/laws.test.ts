@@ -1,7 +1,7 @@
 /** What concurrent changes of a collection leave once the nodes have exchanged them. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodeReplies, type Reply } from "../../../lib/api/commands/reply.ts";
 import { Deletions } from "../../../lib/cluster/kv/deletions.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";

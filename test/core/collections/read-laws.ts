@@ -1,6 +1,6 @@
 /** Ranks, counts, indexes and pages equal those of a plain walk: when read again, in a draft, and while members are hidden. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Pairs, type Double } from "../../../lib/api/commands/reply.ts";
 import { CollectionWriter } from "../../../lib/core/collections/writer.ts";
 import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";

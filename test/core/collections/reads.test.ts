@@ -1,7 +1,7 @@
 /** Collections on one node: their order, and how they appear among the other keys. */
 import assert from "node:assert/strict";
 import test, { type ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { databasePrefix, inDatabase, membersPrefix } from "../../../lib/core/data/reserved-keys.ts";
 import { keyFromBytes } from "../../../lib/core/data/layout.ts";
 import type { MemberChange } from "../../../lib/core/interface/collections.ts";

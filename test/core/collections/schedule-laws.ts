@@ -1,6 +1,6 @@
 /** Three laws that hold for every kind of data, under random schedules of commands and replication on three nodes. Planted bugs use them too. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { COALESCED_MERGE_LAW, FLAG_LAW, PAGE_LAW, SHARED_COMMIT_LAW, SUMMARY_LAW } from "./cache-laws.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { GROUP_LAW } from "./group-law.ts";
@@ -163,7 +163,7 @@ function nothingUnseenExpires(): Law["property"] {
 
 export interface Law {
   readonly title: string;
-  readonly property: fc.IAsyncProperty<unknown>;
+  readonly property: fc.Property<unknown>;
   readonly numRuns: number;
 }
 

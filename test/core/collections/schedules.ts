@@ -1,5 +1,5 @@
 /** Random schedules of actions and replication on three nodes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 export const NODES = 3;
 const anyNode = fc.nat(NODES - 1);

@@ -1,6 +1,6 @@
 /** A stream against its model, under random schedules of commands and replication on three nodes. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeFields, formatStreamId, higherId, streamId, type StreamId } from "../../../lib/core/collections/stream-records.ts";
 import { idOfRecord, Stream } from "../../../lib/core/collections/stream.ts";
 import { CommandNodes } from "./command-nodes.ts";

@@ -1,7 +1,7 @@
 /** A write with a version token gives the same result however many incarnations have written the key, or is refused. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { META } from "../../../lib/core/data/layout.ts";
 import { MANY_RESTARTS } from "../../support/aging.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";

@@ -1,6 +1,6 @@
 /** Laws for a hash that some nodes write as a whole value, as earlier releases did, and others member by member. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CommandNodes } from "./command-nodes.ts";
 import { anySchedule, NODES, type Step } from "./schedules.ts";
 

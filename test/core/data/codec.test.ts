@@ -1,7 +1,7 @@
 /** Binary encodings round-trip. Truncated, padded or oversized input is rejected as malformed before memory is allocated. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   ByteReader,
   ByteWriter,
@@ -36,9 +36,9 @@ function decodeContext(bytes: Uint8Array): Context {
   return context;
 }
 
-test("varints round-trip, and only the shortest encoding is accepted", (t) => {
+test("varints round-trip, and only the shortest encoding is accepted", async (t) => {
   const edges = fc.constantFrom(0, 1, 127, 128, 16_383, 16_384, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER);
-  holds(
+  await holds(
     t,
     fc.property(fc.oneof(edges, fc.nat(), fc.nat({ max: Number.MAX_SAFE_INTEGER })), (value) => {
       const writer = new ByteWriter(1);
@@ -54,7 +54,7 @@ test("varints round-trip, and only the shortest encoding is accepted", (t) => {
   t.throws(() => new ByteReader(Buffer.alloc(9, 0xff)).varint(Number.MAX_SAFE_INTEGER), MALFORMED, "no end");
 });
 
-test("every field type round-trips, and reading past the end throws", (t) => {
+test("every field type round-trips, and reading past the end throws", async (t) => {
   const field = fc.oneof(
     fc.nat({ max: 255 }).map((value) => ({ kind: "uint8" as const, value })),
     fc.nat({ max: 2 ** 32 - 1 }).map((value) => ({ kind: "uint32" as const, value })),
@@ -62,7 +62,7 @@ test("every field type round-trips, and reading past the end throws", (t) => {
     fc.uint8Array({ maxLength: 300 }).map((value) => ({ kind: "bytes" as const, value: Buffer.from(value) })),
     fc.string({ unit: "grapheme", maxLength: 50 }).map((value) => ({ kind: "text" as const, value })),
   );
-  holds(
+  await holds(
     t,
     fc.property(fc.array(field, { minLength: 1, maxLength: 10 }), (fields) => {
       const writer = new ByteWriter(1);
@@ -105,8 +105,8 @@ test("text must be UTF-8, and a byte order mark is an ordinary character", (t) =
   t.is(read([0xef, 0xbb, 0xbf, 0x61]), "\ufeffa");
 });
 
-test("dots: round trip; there is no dot 0", (t) => {
-  holds(
+test("dots: round trip; there is no dot 0", async (t) => {
+  await holds(
     t,
     fc.property(anyDot, (dot) => {
       const writer = new ByteWriter();
@@ -118,8 +118,8 @@ test("dots: round trip; there is no dot 0", (t) => {
   t.throws(() => readDot(new ByteReader(Buffer.alloc(12))), MALFORMED);
 });
 
-test("contexts round-trip, and a truncated one is rejected", (t) => {
-  holds(
+test("contexts round-trip, and a truncated one is rejected", async (t) => {
+  await holds(
     t,
     fc.property(anyContext, (context) => {
       const bytes = encodeContext(context);
@@ -156,8 +156,8 @@ test("a context with too many, empty or duplicate incarnations, too many ranges,
   t.notThrows(() => decodeContext(write((w) => (w.varint(1), one(w, 1, 0, 0xffff_fffe)))));
 });
 
-test("siblings round-trip, and a truncated record is rejected", (t) => {
-  holds(
+test("siblings round-trip, and a truncated record is rejected", async (t) => {
+  await holds(
     t,
     fc.property(anySiblings, (siblings) => {
       const bytes = encodeSiblings(siblings);
@@ -168,8 +168,8 @@ test("siblings round-trip, and a truncated record is rejected", (t) => {
   );
 });
 
-test("a record with a flipped bit either decodes or is rejected as malformed", (t) => {
-  holds(
+test("a record with a flipped bit either decodes or is rejected as malformed", async (t) => {
+  await holds(
     t,
     fc.property(anySiblings, fc.nat(), fc.nat({ max: 7 }), (siblings, place, bit) => {
       const bytes = Buffer.from(encodeSiblings(siblings));

@@ -1,7 +1,7 @@
 /** Tags and conditions. A tag is equal for equal writes, changes with each write, and cannot be turned into a token. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isMet, tagOf } from "../../../lib/core/data/condition.ts";
 import { DEFAULT_DIGEST_KEY as KEY } from "../../../lib/core/data/digest.ts";
 import { dotsOf, type Siblings } from "../../../lib/core/data/entry.ts";
@@ -12,8 +12,8 @@ import { holds } from "../../support/property.ts";
 const dots = fc.array(anyDot, { maxLength: 4 });
 const keyText = fc.string({ minLength: 1, maxLength: 9 });
 
-test("tags: equal for the same key and dots, different for any others", (t) => {
-  holds(
+test("tags: equal for the same key and dots, different for any others", async (t) => {
+  await holds(
     t,
     fc.property(keyText, keyText, dots, dots, (key, other, some, more) => {
       assert.equal(tagOf(KEY, key, some), tagOf(KEY, key, [...some]));
@@ -24,8 +24,8 @@ test("tags: equal for the same key and dots, different for any others", (t) => {
   );
 });
 
-test("a tag never equals the seal of a token, for any key", (t) => {
-  holds(
+test("a tag never equals the seal of a token, for any key", async (t) => {
+  await holds(
     t,
     fc.property(keyText, dots, (key, some) => {
       const token = Buffer.from(encodeToken(KEY, key, some), "base64url");
@@ -34,10 +34,10 @@ test("a tag never equals the seal of a token, for any key", (t) => {
   );
 });
 
-test("each condition holds exactly in its own case, and expired values count as absent", (t) => {
+test("each condition holds exactly in its own case, and expired values count as absent", async (t) => {
   const tagAt = (siblings: Siblings, nowMs: number): string =>
     tagOf(KEY, "k", dotsOf(siblings.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs)));
-  holds(
+  await holds(
     t,
     fc.property(fc.oneof(anySiblings, fc.constant<Siblings>([])), fc.nat({ max: Number.MAX_SAFE_INTEGER }), (siblings, nowMs) => {
       const isThere = siblings.some(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);

@@ -1,7 +1,7 @@
 /** Contexts with thousands of gaps, which span many chunks, behave like a plain set of dots. So do their stored rows. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ByteReader, ByteWriter, RANGES_MAX, readContext, readStoredContext, writeContext } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { DEFAULT_DIGEST_KEY } from "../../../lib/core/data/digest.ts";
@@ -69,8 +69,8 @@ function assertSame(context: Context, plain: Plain): void {
 const union = (a: Plain, b: Plain): Plain => a.map((flag, i) => flag | b[i]!);
 const difference = (a: Plain, b: Plain): Plain => a.map((flag, i) => flag & ~b[i]!);
 
-test("every operation equals that of a plain set, and leaves its operands as they were", (t) => {
-  holds(
+test("every operation equals that of a plain set, and leaves its operands as they were", async (t) => {
+  await holds(
     t,
     fc.property(anyCombs, anyCombs, fc.integer({ min: 1, max: 2_000 }), (some, others, max) => {
       const [[a, plainA], [b, plainB]] = [built(some), built(others)];
@@ -103,8 +103,8 @@ test("every operation equals that of a plain set, and leaves its operands as the
   );
 });
 
-test("a copy shares chunks with its original, but no change", (t) => {
-  holds(
+test("a copy shares chunks with its original, but no change", async (t) => {
+  await holds(
     t,
     fc.property(anyCombs, anyCombs, anyCombs, (first, ofOriginal, ofCopy) => {
       const [original, plain] = built(first);

@@ -1,7 +1,7 @@
 /** What follows a context writer by writer equals what is computed from the whole. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ContextHash, hashOfContext } from "../../../lib/core/data/context-hash.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { DEFAULT_DIGEST_KEY } from "../../../lib/core/data/digest.ts";
@@ -14,7 +14,7 @@ const anyChange = fc.record({
   length: fc.nat(200),
 });
 
-test("a patched hash and a patched copy follow every kind of change", (t) => {
+test("a patched hash and a patched copy follow every kind of change", async (t) => {
   const property = fc.property(fc.array(fc.array(anyChange, { maxLength: 3 }), { minLength: 20 }), (batches) => {
     const [context, copy] = [new Context(), new Context()];
     const hash = new ContextHash(DEFAULT_DIGEST_KEY, context);
@@ -31,5 +31,5 @@ test("a patched hash and a patched copy follow every kind of change", (t) => {
       assert.equal(hashOfContext(DEFAULT_DIGEST_KEY, copy), hash.value);
     }
   });
-  holds(t, property);
+  await holds(t, property);
 });

@@ -1,7 +1,7 @@
 /** Contexts compared with a simple model, a set of dots, and the algebraic laws of join. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import { formatDot, sameDot, type Dot } from "../../../lib/core/data/dot.ts";
 import { dots } from "../../support/stores.ts";
@@ -73,8 +73,8 @@ function union(a: Context, b: Context): Context {
   return joined;
 }
 
-test("add and addRange match a set for any order, using as few ranges as possible", (t) => {
-  holds(
+test("add and addRange match a set for any order, using as few ranges as possible", async (t) => {
+  await holds(
     t,
     fc.property(both, ({ context, model }) => {
       assert.deepEqual(listed(context), [...model].sort());
@@ -84,8 +84,8 @@ test("add and addRange match a set for any order, using as few ranges as possibl
   );
 });
 
-test("add and addRange return whether anything was new", (t) => {
-  holds(
+test("add and addRange return whether anything was new", async (t) => {
+  await holds(
     t,
     fc.property(both, anyDot, anyRange, ({ context, model }, dot, range) => {
       assert.equal(context.add(dot), !model.has(formatDot(dot)));
@@ -100,8 +100,8 @@ test("add and addRange return whether anything was new", (t) => {
   );
 });
 
-test("has, hasCounter and highest match the set", (t) => {
-  holds(
+test("has, hasCounter and highest match the set", async (t) => {
+  await holds(
     t,
     fc.property(both, ({ context, model }) => {
       for (const incarnation of [...NAMES, "cccccccc"]) {
@@ -120,8 +120,8 @@ test("has, hasCounter and highest match the set", (t) => {
   );
 });
 
-test("join is the union and minus is the difference; neither modifies its argument", (t) => {
-  holds(
+test("join is the union and minus is the difference; neither modifies its argument", async (t) => {
+  await holds(
     t,
     fc.property(both, both, (a, b) => {
       const [beforeA, beforeB] = [listed(a.context), listed(b.context)];
@@ -136,8 +136,8 @@ test("join is the union and minus is the difference; neither modifies its argume
   );
 });
 
-test("covers and equals: superset and equality of the sets", (t) => {
-  holds(
+test("covers and equals: superset and equality of the sets", async (t) => {
+  await holds(
     t,
     fc.property(both, both, fc.boolean(), (a, other, related) => {
       const b = related ? { context: union(a.context, other.context), model: new Set([...a.model, ...other.model]) } : other;
@@ -157,8 +157,8 @@ test("covers and equals: superset and equality of the sets", (t) => {
   );
 });
 
-test("rangesWithin returns the dots of one incarnation between two counters", (t) => {
-  holds(
+test("rangesWithin returns the dots of one incarnation between two counters", async (t) => {
+  await holds(
     t,
     fc.property(both, anyRange, ({ context, model }, { incarnation, from, to }) => {
       const cut = context.rangesWithin(incarnation, from, to);
@@ -171,8 +171,8 @@ test("rangesWithin returns the dots of one incarnation between two counters", (t
   );
 });
 
-test("lowerBound is a subset that keeps a range of each incarnation and respects the exception limit", (t) => {
-  holds(
+test("lowerBound is a subset that keeps a range of each incarnation and respects the exception limit", async (t) => {
+  await holds(
     t,
     fc.property(anyContext, fc.integer({ min: 0, max: 12 }), (context, exceptionsMax) => {
       const bound = context.lowerBound(exceptionsMax);
@@ -185,8 +185,8 @@ test("lowerBound is a subset that keeps a range of each incarnation and respects
   );
 });
 
-test("join is commutative, associative, idempotent, and loses no dot", (t) => {
-  holds(
+test("join is commutative, associative, idempotent, and loses no dot", async (t) => {
+  await holds(
     t,
     fc.property(anyContext, anyContext, anyContext, (a, b, c) => {
       assert.ok(union(a, b).equals(union(b, a)));
@@ -232,8 +232,8 @@ test("any number of consecutive dots takes one range", (t) => {
   t.deepEqual([...context.rangesOf("aaaaaaaa")], [1, 100_000]);
 });
 
-test("overlaps, dotCount and firstDots match the individual dots", (t) => {
-  holds(
+test("overlaps, dotCount and firstDots match the individual dots", async (t) => {
+  await holds(
     t,
     fc.property(anyContext, anyContext, fc.nat({ max: 30 }), (a, b, most) => {
       const [mine, theirs] = [[...a.dots()], [...b.dots()]];

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   contentHash,
   DEFAULT_DIGEST_KEY,
@@ -29,8 +29,8 @@ function bigOf(hash: string): bigint {
   return [...hash].reduceRight((sum, char) => (sum << 8n) | BigInt(char.charCodeAt(0)), 0n);
 }
 
-test("add and subtract: sums modulo 2^128", (t) => {
-  holds(
+test("add and subtract: sums modulo 2^128", async (t) => {
+  await holds(
     t,
     fc.property(fc.array(fc.tuple(hash128, fc.boolean()), { maxLength: 12 }), (changes) => {
       const digest = new Digest();
@@ -47,8 +47,8 @@ test("add and subtract: sums modulo 2^128", (t) => {
   );
 });
 
-test("a sum is independent of order, and subtracting undoes adding", (t) => {
-  holds(
+test("a sum is independent of order, and subtracting undoes adding", async (t) => {
+  await holds(
     t,
     fc.property(fc.array(hash128, { maxLength: 8 }), hash128, (hashes, extra) => {
       const [forward, backward] = [new Digest(), new Digest()];
@@ -114,9 +114,9 @@ test("the content hash is the same function on both sides of the size from which
   }
 });
 
-test("the content hash rejects invalid JSON as malformed, and fails in no other way", (t) => {
+test("the content hash rejects invalid JSON as malformed, and fails in no other way", async (t) => {
   const braces = fc.string({ unit: fc.constantFrom("{", "}", "[", "]", '"', "\\", ":", ",", "a", "1", "u", " "), maxLength: 12 });
-  holds(
+  await holds(
     t,
     fc.property(braces, (text) => {
       try {

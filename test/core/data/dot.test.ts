@@ -1,7 +1,7 @@
 /** Dots sort like their keys, and round-trip through them. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DotSource } from "../../../lib/core/store/dots-and-stamps.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import {
@@ -26,8 +26,8 @@ const incarnations = fc
 const counters = fc.oneof(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 1, max: COUNTER_MAX }), fc.constant(COUNTER_MAX));
 const anyDot: fc.Arbitrary<Dot> = fc.record({ incarnation: incarnations, counter: counters }, { noNullPrototype: true });
 
-test("a dot round-trips through a key of twelve one-byte characters", (t) => {
-  holds(
+test("a dot round-trips through a key of twelve one-byte characters", async (t) => {
+  await holds(
     t,
     fc.property(anyDot, (dot) => {
       const key = dotKey(dot.incarnation, dot.counter);
@@ -38,8 +38,8 @@ test("a dot round-trips through a key of twelve one-byte characters", (t) => {
   );
 });
 
-test("keys are in the order of their dots", (t) => {
-  holds(
+test("keys are in the order of their dots", async (t) => {
+  await holds(
     t,
     fc.property(anyDot, anyDot, fc.boolean(), (a, other, sameIncarnation) => {
       const b = sameIncarnation ? { ...other, incarnation: a.incarnation } : other;

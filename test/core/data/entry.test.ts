@@ -1,7 +1,7 @@
 /** Entries: the laws of merging, checked on states from real histories, and how writes, deletions and reads treat siblings. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import { compareDots, type Dot } from "../../../lib/core/data/dot.ts";
 import { dotsOf, isExpired, merge, NO_SIBLINGS, latestOf, remove, write, type Siblings } from "../../../lib/core/data/entry.ts";
@@ -39,16 +39,16 @@ test("merge drops a sibling that one side has seen but does not hold", (t) => {
   t.deepEqual(dotsOf(merge(siblingsOf(a2), seen(a1, a2), siblingsOf(a1), seen(a1))), [a2]);
 });
 
-test("merge is commutative", (t) => {
-  holds(
+test("merge is commutative", async (t) => {
+  await holds(
     t,
     fc.property(threeStates, ([a, b]) => assert.deepEqual(comparableState(mergeStates(a, b)), comparableState(mergeStates(b, a)))),
     { numRuns: 500 },
   );
 });
 
-test("merge is associative", (t) => {
-  holds(
+test("merge is associative", async (t) => {
+  await holds(
     t,
     fc.property(threeStates, ([a, b, c]) => {
       assert.deepEqual(comparableState(mergeStates(mergeStates(a, b), c)), comparableState(mergeStates(a, mergeStates(b, c))));
@@ -57,8 +57,8 @@ test("merge is associative", (t) => {
   );
 });
 
-test("merge is idempotent, also for a state that was merged earlier", (t) => {
-  holds(
+test("merge is idempotent, also for a state that was merged earlier", async (t) => {
+  await holds(
     t,
     fc.property(threeStates, ([a, b]) => {
       assert.deepEqual(comparableState(mergeStates(a, a)), comparableState(a));
@@ -70,9 +70,9 @@ test("merge is idempotent, also for a state that was merged earlier", (t) => {
   );
 });
 
-test("the generated histories contain siblings, deletions and diverged states, so the laws are not vacuous", (t) => {
+test("the generated histories contain siblings, deletions and diverged states, so the laws are not vacuous", async (t) => {
   const met = { siblings: 0, empty: 0, apart: 0 };
-  for (const [a, b] of fc.sample(threeStates, { numRuns: 500, seed: 1 })) {
+  for (const [a, b] of await fc.sample(threeStates, { numRuns: 500, seed: 1 })) {
     const merged = mergeStates(a, b);
     if ([...merged.entries.values()].some((siblings) => siblings.length > 1)) met.siblings++;
     if (merged.entries.size === 0 && !merged.context.isEmpty) met.empty++;
@@ -88,10 +88,10 @@ test("when a broken peer gives one dot two contents, both sides choose the same"
   t.is(merge(theirs, seen(a1), mine, seen(a1))[0], theirs[0]);
 });
 
-test("a write removes what it has observed, adds itself, and keeps the order of dots", (t) => {
-  holds(
+test("a write removes what it has observed, adds itself, and keeps the order of dots", async (t) => {
+  await holds(
     t,
-    fc.property(anySiblings, fc.infiniteStream(fc.boolean()), (siblings, coins) => {
+    fc.property(anySiblings, fc.iterator(fc.boolean(), { minLength: Infinity }), (siblings, coins) => {
       const observed = dotsOf(siblings).filter(() => coins.next().value);
       const others = siblings.filter(({ dot }) => !observed.includes(dot));
       const added = createSibling({ incarnation: "zzzzzzzz", counter: 1 });
@@ -121,8 +121,8 @@ test("the value to show: the latest stamp, then the greater node name, then the 
   t.is(latestOf(NO_SIBLINGS, 0), undefined);
 });
 
-test("the value to show does not depend on the order of the siblings", (t) => {
-  holds(
+test("the value to show does not depend on the order of the siblings", async (t) => {
+  await holds(
     t,
     fc.property(anySiblings, fc.nat({ max: 2 ** 40 }), (siblings, nowMs) => {
       assert.equal(latestOf(siblings, nowMs), latestOf(siblings.toReversed(), nowMs));

@@ -1,7 +1,7 @@
 /** The storage layout: prefixes do not overlap, rows sort as scans expect, and keys round-trip through bytes. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { compareDots, dotKey, dotOfKey } from "../../../lib/core/data/dot.ts";
 import {
   prefixEnd,
@@ -27,9 +27,9 @@ const dot = fc.record({ incarnation: bytes(8), counter: fc.integer({ min: 1, max
 /** Keys as clients send them: any Unicode without lone surrogates. */
 const userKey = fc.string({ unit: "grapheme", maxLength: 20 });
 
-test("user keys round-trip through bytes", (t) => {
+test("user keys round-trip through bytes", async (t) => {
   for (const key of ["a", "ключ", "鍵", "🔑", "é", "e\u0301", "\0", "a\u{10ffff}b"]) t.is(keyFromBytes(keyToBytes(key)), key);
-  holds(
+  await holds(
     t,
     fc.property(userKey, (key) => {
       const asBytes = keyToBytes(key);
@@ -40,8 +40,8 @@ test("user keys round-trip through bytes", (t) => {
   );
 });
 
-test("the order of keys as byte strings is the order of their UTF-8 bytes", (t) => {
-  holds(
+test("the order of keys as byte strings is the order of their UTF-8 bytes", async (t) => {
+  await holds(
     t,
     fc.property(userKey, userKey, (a, b) => {
       const [one, other] = [keyToBytes(a), keyToBytes(b)];
@@ -50,8 +50,8 @@ test("the order of keys as byte strings is the order of their UTF-8 bytes", (t) 
   );
 });
 
-test("a prefix in characters is a prefix in bytes", (t) => {
-  holds(
+test("a prefix in characters is a prefix in bytes", async (t) => {
+  await holds(
     t,
     fc.property(userKey, userKey, (prefix, rest) => {
       assert.ok(keyToBytes(prefix + rest).startsWith(keyToBytes(prefix)));
@@ -60,14 +60,14 @@ test("a prefix in characters is a prefix in bytes", (t) => {
   );
 });
 
-test("each row kind sorts within its own prefix range and no other", (t) => {
+test("each row kind sorts within its own prefix range and no other", async (t) => {
   const rows = (key: string, one: { incarnation: string; counter: number }): [string, string][] => [
     [CONTEXT, contextAt(one.incarnation)],
     [ENTRY, entryAt(key)],
     [INDEX, indexAt(one.incarnation, one.counter)],
     [EXPIRY, expiryAt(one.counter, dotKey(one.incarnation, one.counter))],
   ];
-  holds(
+  await holds(
     t,
     fc.property(bytes(5), dot, (key, one) => {
       for (const [prefix, row] of rows(key, one)) {
@@ -79,8 +79,8 @@ test("each row kind sorts within its own prefix range and no other", (t) => {
   );
 });
 
-test("index keys sort by dot, and decode to their dot", (t) => {
-  holds(
+test("index keys sort by dot, and decode to their dot", async (t) => {
+  await holds(
     t,
     fc.property(dot, dot, (a, b) => {
       const [rowA, rowB] = [indexAt(a.incarnation, a.counter), indexAt(b.incarnation, b.counter)];
@@ -90,9 +90,9 @@ test("index keys sort by dot, and decode to their dot", (t) => {
   );
 });
 
-test("expiry keys sort by time, and the bound includes the given millisecond", (t) => {
+test("expiry keys sort by time, and the bound includes the given millisecond", async (t) => {
   const time = fc.oneof(fc.nat({ max: 300 }), fc.nat({ max: Number.MAX_SAFE_INTEGER - 1 }));
-  holds(
+  await holds(
     t,
     fc.property(time, time, dot, (expiresAtMs, nowMs, one) => {
       const row = expiryAt(expiresAtMs, dotKey(one.incarnation, one.counter));

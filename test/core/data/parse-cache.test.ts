@@ -1,14 +1,14 @@
 /** The parse cache avoids repeated parsing, never returns a result for other bytes, and uses bounded memory. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { cachedParser } from "../../../lib/core/data/parse-cache.ts";
 import { holds } from "../../support/property.ts";
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
 
-test("the cache returns the parse result, even after the input buffer is overwritten", (t) => {
+test("the cache returns the parse result, even after the input buffer is overwritten", async (t) => {
   const step = fc.record({ at: fc.constantFrom(0, 1_023, 1_999), byte: fc.nat(2), length: fc.constantFrom(10, 1_024, 1_999, 2_000) });
-  holds(
+  await holds(
     t,
     fc.property(fc.array(step, { size: "large" }), (steps) => {
       const [parse, memory] = [cachedParser(textOf), Buffer.alloc(2_000)];

@@ -1,7 +1,7 @@
 /** Delta-encoded contexts round-trip, a lower bound is a subset, and the encoding is never longer than the whole context. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import {
   absoluteOf,
@@ -16,8 +16,8 @@ import { holds } from "../../support/property.ts";
 import { dots } from "../../support/stores.ts";
 import { compared, related } from "../../support/explained.ts";
 
-test("a context round-trips against any base, and is never larger than when sent whole", (t) => {
-  holds(
+test("a context round-trips against any base, and is never larger than when sent whole", async (t) => {
+  await holds(
     t,
     fc.property(anyContext, anyContext, (context, seen) => {
       const relative = relativeTo(seen, context);
@@ -27,8 +27,8 @@ test("a context round-trips against any base, and is never larger than when sent
   );
 });
 
-test("a lower bound is a subset of the context, and includes all of it that the initiator has seen", (t) => {
-  holds(
+test("a lower bound is a subset of the context, and includes all of it that the initiator has seen", async (t) => {
+  await holds(
     t,
     fc.property(anyContext, anyContext, fc.nat({ max: 3 }), (context, seen, exceptionsMax) => {
       const relative = boundRelativeTo(seen, context, exceptionsMax, context.minus(seen));

@@ -1,7 +1,7 @@
 /** The hybrid logical clock never runs backwards, orders all local events, and adopts received timestamps unless they are far ahead. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   compareStamps,
   FENCE_TICKS,
@@ -26,8 +26,8 @@ const stamp: fc.Arbitrary<Stamp> = fc.record(
 /** Wall clock readings: earlier, later, equal, and fractional. */
 const wall = fc.oneof(ms, fc.double({ min: 0, max: 20, noNaN: true }), fc.double({ min: -5, max: 2 ** 42, noNaN: true }));
 
-test("a local event is later than all that came before it, whatever the wall clock does", (t) => {
-  holds(
+test("a local event is later than all that came before it, whatever the wall clock does", async (t) => {
+  await holds(
     t,
     fc.property(stamp, fc.array(wall, { minLength: 1, maxLength: 20 }), (first, readings) => {
       let last = first;
@@ -56,11 +56,11 @@ test("a wall clock beyond the range of stamps is clamped to the maximum", (t) =>
   t.deepEqual(nextStamp(STAMP_ZERO, Number.MAX_SAFE_INTEGER), { ms: STAMP_MS_MAX, tick: 0 });
 });
 
-test("the order of stamps is total: milliseconds first, then ticks", (t) => {
+test("the order of stamps is total: milliseconds first, then ticks", async (t) => {
   t.true(...compared(compareStamps({ ms: 1, tick: 9 }, { ms: 2, tick: 0 }), "<", 0));
   t.true(...compared(compareStamps({ ms: 2, tick: 1 }, { ms: 2, tick: 0 }), ">", 0));
   t.is(compareStamps({ ms: 2, tick: 1 }, { ms: 2, tick: 1 }), 0);
-  holds(
+  await holds(
     t,
     fc.property(stamp, stamp, stamp, (a, b, c) => {
       assert.equal(Math.sign(compareStamps(a, b)) + Math.sign(compareStamps(b, a)), 0);
@@ -69,8 +69,8 @@ test("the order of stamps is total: milliseconds first, then ticks", (t) => {
   );
 });
 
-test("followStamp never goes backwards, and adopts a received stamp unless it is far ahead", (t) => {
-  holds(
+test("followStamp never goes backwards, and adopts a received stamp unless it is far ahead", async (t) => {
+  await holds(
     t,
     fc.property(stamp, stamp, ms, (last, heard, nowMs) => {
       const followed = followStamp(last, heard, nowMs);
@@ -88,8 +88,8 @@ test("a minute ahead is followed, a millisecond more is not", (t) => {
   t.deepEqual(followStamp(STAMP_ZERO, far, 1000), STAMP_ZERO);
 });
 
-test("the order of received stamps does not affect the result", (t) => {
-  holds(
+test("the order of received stamps does not affect the result", async (t) => {
+  await holds(
     t,
     fc.property(stamp, stamp, stamp, ms, (last, a, b, nowMs) => {
       const one = followStamp(followStamp(last, a, nowMs), b, nowMs);

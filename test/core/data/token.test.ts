@@ -1,7 +1,7 @@
 /** Tokens round-trip for the same key and cluster, and everything else is rejected. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_DIGEST_KEY } from "../../../lib/core/data/digest.ts";
 import { dotKey, type Dot } from "../../../lib/core/data/dot.ts";
 import { decodeToken, encodeToken, TOKEN_DOTS_MAX } from "../../../lib/core/data/token.ts";
@@ -15,8 +15,8 @@ const dot: fc.Arbitrary<Dot> = fc.record(
 );
 const key = fc.constantFrom("a", "ab", "\xc3\xa9", "k".repeat(1024));
 
-test("a token decodes to its dots, and needs no escaping in a URL or a header", (t) => {
-  holds(
+test("a token decodes to its dots, and needs no escaping in a URL or a header", async (t) => {
+  await holds(
     t,
     fc.property(key, fc.array(dot, { maxLength: 20 }), (name, seen) => {
       const token = encodeToken(KEY, name, seen);
@@ -26,9 +26,9 @@ test("a token decodes to its dots, and needs no escaping in a URL or a header", 
   );
 });
 
-test("a token for another key or cluster, or with any bit changed, is rejected", (t) => {
+test("a token for another key or cluster, or with any bit changed, is rejected", async (t) => {
   const invalid = { code: "invalid" };
-  holds(
+  await holds(
     t,
     fc.property(key, fc.array(dot, { maxLength: 3 }), fc.nat(), fc.nat({ max: 7 }), (name, seen, place, bit) => {
       const token = encodeToken(KEY, name, seen);

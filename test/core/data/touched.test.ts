@@ -1,7 +1,7 @@
 /** Touch metadata is stored as text after the writer's name, and ordinary names are not mistaken for it. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeSiblings, encodeSiblings } from "../../../lib/core/data/codec.ts";
 import { asCopy, byOriginal, withCopies } from "../../../lib/core/store/touches.ts";
 import { COUNTER_MAX, type Dot } from "../../../lib/core/data/dot.ts";
@@ -16,12 +16,12 @@ const anyDot: fc.Arbitrary<Dot> = fc
   .map(([bytes, counter]) => ({ incarnation: String.fromCharCode(...bytes), counter }));
 const [d1, d2, d3, d4] = [1, 2, 3, 4].map((counter) => ({ incarnation: "aaaaaaaa", counter })) as [Dot, Dot, Dot, Dot];
 
-test("touch metadata round-trips for any names", (t) => {
+test("touch metadata round-trips for any names", async (t) => {
   const touched = fc
     .tuple(anyDot, fc.string(), fc.option(anyDot, { nil: undefined }))
     .map(([original, by, expiringSince]) => ({ original, by, expiringSince }));
   const name = fc.oneof(fc.string(), fc.constantFrom("n1 (touched by n2: )", "a)", ": ", "é (touched by"));
-  holds(
+  await holds(
     t,
     fc.property(name, touched, (writer, touch) => {
       const text = nameWithTouch(writer, touch);

@@ -1,13 +1,13 @@
 /** Splitting JSON into parts and joining them again gives the original text. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { elementsOf, membersOf } from "../../../lib/core/json/json-parts.ts";
 import { holds } from "../../support/property.ts";
 
-test("members and elements keep their exact text", (t) => {
+test("members and elements keep their exact text", async (t) => {
   const object = fc.dictionary(fc.string(), fc.jsonValue(), { noNullPrototype: true });
-  holds(
+  await holds(
     t,
     fc.property(object, fc.array(fc.jsonValue()), (members, elements) => {
       const text = JSON.stringify(members);

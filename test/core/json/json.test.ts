@@ -3,7 +3,7 @@
  * must agree with it, except for its own four stricter rules.
  */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { canonicalJson, jsonDepthMax, parsePair, parsePairs, validateJson } from "../../../lib/core/json/json.ts";
@@ -108,8 +108,8 @@ const anyValue = fc.jsonValue({ maxDepth: 5, depthSize: "large" });
 const tricky = fc.dictionary(fc.constantFrom("__proto__", "constructor", "toString", "hasOwnProperty", "", "1", "\n"), anyValue);
 const value = fc.oneof(anyValue, tricky).filter((one) => !/\\ud[89a-f]/i.test(JSON.stringify(one)));
 
-test("what JSON.stringify writes is accepted, and minified back to itself", (t) => {
-  holds(
+test("what JSON.stringify writes is accepted, and minified back to itself", async (t) => {
+  await holds(
     t,
     fc.property(value, fc.constantFrom("", " ", "\t", "\n  "), (one, indent) => {
       const read = validateJson(JSON.stringify(one, null, indent));
@@ -166,9 +166,9 @@ const pieces = [
 ];
 const soup = fc.array(fc.constantFrom(...pieces), { maxLength: 9 }).map((parts) => parts.join(""));
 
-test("agrees with JSON.parse, except for the four stricter rules", (t) => {
+test("agrees with JSON.parse, except for the four stricter rules", async (t) => {
   const counts = { refuse: 0, accept: 0 };
-  holds(
+  await holds(
     t,
     fc.property(fc.oneof(broken, soup, fc.string()), (text) => {
       const read = validateJson(text);
@@ -194,10 +194,10 @@ function disguise(one: unknown, coin: () => boolean): string {
   return `{${(coin() ? members.reverse() : members).join(",")}}`;
 }
 
-test("the canonical form ignores the order of properties and escaping, and is its own canonical form", (t) => {
-  holds(
+test("the canonical form ignores the order of properties and escaping, and is its own canonical form", async (t) => {
+  await holds(
     t,
-    fc.property(value, fc.infiniteStream(fc.boolean()), (one, coins) => {
+    fc.property(value, fc.iterator(fc.boolean(), { minLength: Infinity }), (one, coins) => {
       const coin = (): boolean => coins.next().value as boolean;
       const plain = canonicalJson(JSON.stringify(one));
       const read = validateJson(disguise(one, coin));
@@ -280,9 +280,9 @@ test("an array of pairs", (t) => {
   t.is(problemOf(parsePairs('[{"key":"a","value":1},{"key":"b","value":1}]', { pairsMax: 1 })), "more than 1 pairs @23");
 });
 
-test("pairs survive: any keys and values, with any indent", (t) => {
+test("pairs survive: any keys and values, with any indent", async (t) => {
   const key = fc.string({ unit: anyCharacter });
-  holds(
+  await holds(
     t,
     fc.property(fc.array(fc.record({ key, value })), fc.constantFrom("", "  "), (pairs, indent) => {
       const read = parsePairs(JSON.stringify(pairs, null, indent));

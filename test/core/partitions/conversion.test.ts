@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { entryAt } from "../../../lib/core/data/layout.ts";
 import { hasSingleStore } from "../../../lib/core/partitions/conversion.ts";
 import { hasPartitionRows } from "../../../lib/core/partitions/detect.ts";

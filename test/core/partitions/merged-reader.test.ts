@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MergedReader, type RangeReader } from "../../../lib/core/partitions/merged-reader.ts";
 import type { StorageKey } from "../../../lib/core/ports.ts";
 import { holds } from "../../support/property.ts";
@@ -28,9 +28,9 @@ const anySpread = fc
     return { whole: readerOf(parts.flat().sort()), parts: parts.map((keys) => readerOf(keys.sort())) };
   });
 
-test("any sequence of ranges reads as from one storage", (t) => {
+test("any sequence of ranges reads as from one storage", async (t) => {
   const anyStep = fc.record({ skipTo: fc.option(anyKey, { freq: 2 }), limit: fc.integer({ min: 1, max: 12 }) });
-  holds(
+  await holds(
     t,
     fc.property(anySpread, fc.boolean(), fc.array(anyStep), ({ whole, parts }, isBack, steps) => {
       const merged = new MergedReader(parts);
@@ -47,8 +47,8 @@ test("any sequence of ranges reads as from one storage", (t) => {
   );
 });
 
-test("each count is exact up to where it ends", (t) => {
-  holds(
+test("each count is exact up to where it ends", async (t) => {
+  await holds(
     t,
     fc.property(anySpread, fc.integer({ min: 1, max: 10 }), ({ whole, parts }, limit) => {
       for (let from: string | undefined = ""; from !== undefined;) {

@@ -1,13 +1,14 @@
 /** Concurrent HyperLogLogs are their union. The histories run real commands on nodes that replicate only on request. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { addElement, estimate } from "../../../lib/api/commands/binary/cardinality.ts";
 import { latestOf } from "../../../lib/core/data/entry.ts";
 import { HyperLogLog } from "../../../lib/core/policy/hyperloglog.ts";
 import { byOriginal } from "../../../lib/core/store/touches.ts";
 import { holds, holdsAsync } from "../../support/property.ts";
 import { CommandNodes } from "../collections/command-nodes.ts";
+import { detailsOf } from "../../support/property-details.ts";
 
 function sketchOf(elements: Iterable<string>): HyperLogLog {
   const sketch = new HyperLogLog();
@@ -28,15 +29,15 @@ const anyElements = fc
   .tuple(fc.nat(50), fc.constantFrom(0, 1, 1, 3, 3, 40, 900, 2_500))
   .map(([first, count]) => Array.from({ length: count }, (_, i) => String(first + i)));
 
-test("the union is commutative, associative and idempotent, and equals the HyperLogLog of all elements", (t) => {
+test("the union is commutative, associative and idempotent, and equals the HyperLogLog of all elements", async (t) => {
   const join = (a: Uint8Array, b: Uint8Array): Buffer => unionOf(a, b).encode();
-  const property = fc.property(anyElements, anyElements, anyElements, (...sets) => {
+  const property = fc.property(fc.tuple(anyElements, anyElements, anyElements), (sets) => {
     const [a, b, c] = sets.map((elements) => sketchOf(elements).encode()) as [Buffer, Buffer, Buffer];
     assert.ok(join(a, b).equals(join(b, a)) && join(a, a).equals(a));
     assert.ok(join(join(a, b), c).equals(join(a, join(b, c))));
     assert.ok(isSame(unionOf(a, b, c), sketchOf(sets.flat())));
   });
-  holds(t, property, { numRuns: 50 });
+  await holds(t, property, { numRuns: 50 });
 });
 
 const anyNode = fc.nat(2);
@@ -90,7 +91,7 @@ test("additions survive every order of writes, expiry changes and merges", async
 
 test("planted bug: showing only the latest HyperLogLog is caught", async (t) => {
   const planted = keepsAdditions((nodes, at) => latestOf(nodes.siblings(at), 0)?.value);
-  const { errorInstance } = await fc.check(planted, { seed: 1, endOnFailure: true });
+  const { errorInstance } = await detailsOf(planted, { seed: 1, endOnFailure: true });
   t.regex(String(errorInstance), /has lost additions/);
 });
 

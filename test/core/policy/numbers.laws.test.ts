@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Double } from "../../../lib/api/commands/reply.ts";
 import { deadlineKey } from "../../../lib/core/collections/entries.ts";
 import { memberJson } from "../../../lib/core/collections/member-json.ts";

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Dot } from "../../../lib/core/data/dot.ts";
 import { dotsOf, merge, NO_SIBLINGS, write as writeSibling, type Siblings } from "../../../lib/core/data/entry.ts";
@@ -152,7 +152,7 @@ test("max and min: numbers that round to the same double are told apart", (t) =>
   t.deepEqual(extremesOf("0", "-0.0e5"), ["-0.0e5", "-0.0e5"], "the latest of equal numbers");
 });
 
-test("max and min: the order is that of the exact values, however they are spelled", (t) => {
+test("max and min: the order is that of the exact values, however they are spelled", async (t) => {
   const PLACES = 25;
   const spell = (units: bigint, shift: number): string => {
     const digits = String(units < 0n ? -units : units).padStart(shift + 1, "0");
@@ -165,7 +165,7 @@ test("max and min: the order is that of the exact values, however they are spell
     const [a, b] = [spell(first, one), spell(first + step, other)];
     assert.deepEqual(extremesOf(a, b), [step > 0n ? a : b, step < 0n ? a : b]);
   });
-  holds(t, property, { numRuns: 1_000 });
+  await holds(t, property, { numRuns: 1_000 });
 });
 
 test("max: falls back to the latest value if a sibling is not a number", (t) => {
@@ -199,7 +199,7 @@ test("fields: values keep their exact text, and unusual property names work", (t
   t.is(Object.keys(b.shown() as object).length, 4);
 });
 
-test("union and fields: parts that differ only in white space are equal", (t) => {
+test("union and fields: parts that differ only in white space are equal", async (t) => {
   /** With this indent, JSON.stringify puts white space everywhere that it is allowed, except before colons. */
   const anySpace = fc.constantFrom("", " ", "\t", "\n ");
   const anyValue = fc.array(fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.constant({ a: [1, '} "'] })), { maxLength: 4 });
@@ -226,7 +226,7 @@ test("union and fields: parts that differ only in white space are equal", (t) =>
       assert.deepEqual(replica.shown(), before);
     },
   );
-  holds(t, twice, { numRuns: 300 });
+  await holds(t, twice, { numRuns: 300 });
 });
 
 test("union: a writer can remove an element that it read, even after the version that it read was replaced", (t) => {
@@ -465,9 +465,9 @@ const VALUES: { readonly [name in PolicyName]: (value: readonly number[]) => unk
   fields: (value) => Object.fromEntries(value.map((name) => [`p${name}`, value.length])),
 };
 
-test("under every policy, replicas show the same value after merging in any order", (t) => {
+test("under every policy, replicas show the same value after merging in any order", async (t) => {
   for (const policy of POLICY_NAMES)
-    holds(
+    await holds(
       t,
       fc.property(fc.array(fc.oneof(anyPut, anyPut, anyMerge, anyDelete), { maxLength: 25 }), (steps) => {
         const one = run(policy, steps, VALUES[policy]);
@@ -480,8 +480,8 @@ test("under every policy, replicas show the same value after merging in any orde
     );
 });
 
-test("counter: the total is the sum of all increments, in any merge order", (t) => {
-  holds(
+test("counter: the total is the sum of all increments, in any merge order", async (t) => {
+  await holds(
     t,
     fc.property(fc.array(fc.oneof(anyAdd, anyAdd, anyMerge), { minLength: 1, maxLength: 40 }), (steps) => {
       const replicas = run("counter", steps, () => 0);
@@ -493,9 +493,9 @@ test("counter: the total is the sum of all increments, in any merge order", (t) 
   );
 });
 
-test("fields: a property is the last value set plus the increments which that write had not seen", (t) => {
+test("fields: a property is the last value set plus the increments which that write had not seen", async (t) => {
   const anySet = fc.record({ do: fc.constant("set" as const), by: replica, amount: fc.integer({ min: -9, max: 9 }) });
-  holds(
+  await holds(
     t,
     fc.property(fc.array(fc.oneof(anySet, anyAdd, anyAdd, anyMerge), { minLength: 1, maxLength: 40 }), (steps) => {
       const replicas = ["a", "b", "c"].map((name) => new KeyReplica(name, "fields"));
@@ -536,8 +536,8 @@ test("fields: a property is the last value set plus the increments which that wr
   );
 });
 
-test("union: after convergence, an element is present exactly if no removal had seen one of its additions", (t) => {
-  holds(
+test("union: after convergence, an element is present exactly if no removal had seen one of its additions", async (t) => {
+  await holds(
     t,
     fc.property(fc.array(fc.oneof(anyPut, anyPut, anyMerge), { maxLength: 25 }), (steps) => {
       const replicas = run("union", steps, (value) => value);

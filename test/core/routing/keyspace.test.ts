@@ -1,7 +1,7 @@
 /** Keys that are spread over several sources list, count and move as if one store held them. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import type { Put } from "../../../lib/core/interface/operation.ts";

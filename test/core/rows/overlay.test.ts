@@ -1,7 +1,7 @@
 /** The overlay compared with a model: gets and range reads see pending changes on top of the durable rows. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Overlay } from "../../../lib/core/rows/overlay.ts";
 import type { StorageReader } from "../../../lib/core/ports.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
@@ -28,8 +28,8 @@ function readerOf(rows: ReadonlyMap<string, string>): StorageReader {
 
 const shown = (bytes: Uint8Array | undefined): string | undefined => (bytes === undefined ? undefined : Buffer.from(bytes).toString());
 
-test("get and range return the durable rows with the changes applied", (t) => {
-  holds(
+test("get and range return the durable rows with the changes applied", async (t) => {
+  await holds(
     t,
     fc.property(
       fc.array(fc.tuple(key, value), { maxLength: 12 }),
@@ -59,8 +59,8 @@ test("get and range return the durable rows with the changes applied", (t) => {
   );
 });
 
-test("paging through a range returns every row once", (t) => {
-  holds(
+test("paging through a range returns every row once", async (t) => {
+  await holds(
     t,
     fc.property(
       fc.array(fc.tuple(key, value), { maxLength: 20 }),
@@ -128,7 +128,7 @@ test("the next batch accumulates on top of the batch in flight", async (t) => {
   t.deepEqual(rows(), ["a 1", "b 2", "d 2"]);
 });
 
-test("large values are read and batched like small ones", (t) => {
+test("large values are read and batched like small ones", async (t) => {
   const anySize = fc.oneof(
     value,
     value.map((text) => text.padEnd(9_000)),
@@ -139,7 +139,7 @@ test("large values are read and batched like small ones", (t) => {
     fc.record({ do: fc.constant("page" as const), name: key }),
     fc.record({ do: fc.constant("take" as const) }),
   );
-  holds(
+  await holds(
     t,
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const durable = new Map<string, string>();

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RowPack } from "../../../lib/core/rows/row-pack.ts";
 import { holds } from "../../support/property.ts";
 
 const key = fc.string({ unit: fc.constantFrom("a", "b", "\xff", "\0"), minLength: 1, maxLength: 6 });
 const value = fc.oneof(fc.uint8Array({ maxLength: 20 }), fc.uint8Array({ minLength: 5_000, maxLength: 9_000 }));
 
-test("rows round-trip in insertion order, and compare by key", (t) => {
-  holds(
+test("rows round-trip in insertion order, and compare by key", async (t) => {
+  await holds(
     t,
     fc.property(fc.uniqueArray(fc.tuple(key, value, fc.boolean()), { selector: ([name]) => name, maxLength: 20 }), (rows) => {
       const pack = new RowPack();

@@ -1,7 +1,7 @@
 /** The row table compared with a Map that gets the same operations. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RowPack } from "../../../lib/core/rows/row-pack.ts";
 import { RowTable } from "../../../lib/core/rows/row-table.ts";
 import { hexOf } from "../../support/bytes.ts";
@@ -18,8 +18,8 @@ const value = fc
 const row = fc.record({ key, value: fc.option(value, { nil: undefined }) });
 const step = fc.tuple(fc.constantFrom("set", "set", "setRow", "setRow", "forget", "clear"), fc.array(row));
 
-test("the table matches a Map, and returned values are unaffected by later writes", (t) => {
-  holds(
+test("the table matches a Map, and returned values are unaffected by later writes", async (t) => {
+  await holds(
     t,
     fc.property(fc.array(step, { maxLength: 15, size: "max" }), (steps) => {
       const table = new RowTable();

@@ -1,7 +1,7 @@
 /** The fast path for merges: it applies only to simple entries, and gives the same result as the general path. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Arrival, arrivalOf } from "../../../lib/core/store/arrival.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { WireEntry } from "../../../lib/core/wire/message.ts";

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { NewKeys } from "../../../lib/core/store/new-keys.ts";
 import { anyCharacter, holds } from "../../support/property.ts";
 import { someOf } from "../../support/explained.ts";
 
-test("a key that was added is never reported as new", (t) => {
-  holds(
+test("a key that was added is never reported as new", async (t) => {
+  await holds(
     t,
     fc.property(fc.array(fc.string({ unit: anyCharacter, minLength: 1 }), { maxLength: 50 }), (keys) => {
       const newKeys = new NewKeys();

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Scrub } from "../../../lib/core/store/scrub.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { dotsOf } from "../../../lib/core/data/entry.ts";

@@ -1,7 +1,7 @@
 /** The lists of recent deletions and removals: they are bounded, evict the oldest first, and are accurate about what they keep. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { digestAfter, encodeSiblings, lastingTypeAt } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { formatDot, type Dot } from "../../../lib/core/data/dot.ts";
@@ -74,8 +74,8 @@ test("deletions: the list is incomplete for a peer that lacks an evicted or earl
   t.true(before.equals(Context.of([a1])), "the original context is unchanged");
 });
 
-test("a ring keeps the last items, oldest first, and returns the evicted one", (t) => {
-  holds(
+test("a ring keeps the last items, oldest first, and returns the evicted one", async (t) => {
+  await holds(
     t,
     fc.property(fc.nat({ max: 5 }), fc.array(fc.nat(), { maxLength: 20, size: "max" }), (max, items) => {
       const ring = new Ring<number>(max);
@@ -133,9 +133,9 @@ test("removals: a write that the disk lost is no longer cited as a cause, but th
   t.is(removals.size, 2, "as many as before");
 });
 
-test("removals: packed removals behave like decoded ones, for any key and value length", (t) => {
+test("removals: packed removals behave like decoded ones, for any key and value length", async (t) => {
   const step = fc.tuple(fc.constantFrom("k", "l\xff", "m".repeat(70), "n".repeat(300)), fc.constantFrom(0, 64, 65, 200), fc.nat(9));
-  holds(
+  await holds(
     t,
     fc.property(fc.nat(6), fc.array(step, { maxLength: 25, size: "max" }), (max, steps) => {
       const [packed, plain] = [new RecentRemovals(max), new RecentRemovals(max)];

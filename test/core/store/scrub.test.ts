@@ -1,6 +1,6 @@
 /** A scrub finds every inconsistency between a store and its entries, and reports none because of concurrent writes. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import assert from "node:assert/strict";
 import { Scrub } from "../../../lib/core/store/scrub.ts";
 import type { ScrubFinding } from "../../../lib/core/store/scrub-findings.ts";

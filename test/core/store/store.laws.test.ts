@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { histories } from "../../support/histories.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { stateOf } from "../../support/stores.ts";

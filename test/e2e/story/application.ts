@@ -34,7 +34,7 @@ export interface Report {
 
 interface Program {
   readonly redis: Redis;
-  readonly secrets: RedisOptions;
+  readonly secrets: Omit<RedisOptions, "replyMapping">;
 }
 
 /** Each call runs the page's program once more. */

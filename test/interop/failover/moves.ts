@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker, type ConnectionOptions } from "bullmq";
 import { Cluster, Redis } from "ioredis";
-import { Redis as Redis6 } from "ioredis6";
+import { Redis as Redis5 } from "ioredis5";
 import { createSentinel } from "redis";
 import type { Teardown } from "../../support/teardown.ts";
 import { needTool } from "../../torture/tools.ts";
@@ -69,7 +69,7 @@ function onNodeRedis(t: Teardown, { name, sentinels }: Target): Open {
 function startBullmq(t: Teardown, target: Target): Account {
   const account = new Account("BullMQ");
   const open = (): ConnectionOptions => {
-    const client = new Redis6({ ...target, ...BULLMQ, maxRetriesPerRequest: null });
+    const client = new Redis({ ...target, ...BULLMQ, maxRetriesPerRequest: null });
     t.teardown(() => client.disconnect());
     return client;
   };
@@ -83,8 +83,8 @@ function startBullmq(t: Teardown, target: Target): Account {
 }
 
 export async function startSentinelClients(t: Teardown, target: Target): Promise<Account[]> {
-  const ioredis5 = onIoredis(t, () => keepOpen(new Redis({ ...target, ...IOREDIS })));
-  const ioredis6 = onIoredis(t, () => keepOpen(new Redis6({ ...target, ...IOREDIS }) as unknown as Redis));
+  const ioredis5 = onIoredis(t, () => keepOpen(new Redis5({ ...target, ...IOREDIS }) as unknown as Redis));
+  const ioredis6 = onIoredis(t, () => keepOpen(new Redis({ ...target, ...IOREDIS })));
   const python = new Account("redis-py");
   startProgram(t, python, [needTool("python3-redis"), `${FOLDER}/list_queue.py`, "produce"], environmentOf(target));
   pop(t, python, "jobs", await ioredis5(python));

@@ -1,13 +1,13 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import test from "ava";
 import { ReplayWindow } from "../../../lib/net/auth/replay-window.ts";
 import { holds } from "../../support/property.ts";
 
 const WINDOW = 1_024;
 
-test("each counter is accepted at most once, and on first use unless it is older than the window", (t) => {
+test("each counter is accepted at most once, and on first use unless it is older than the window", async (t) => {
   const steps = fc.array(fc.oneof(fc.integer({ min: 0, max: 40 }), fc.integer({ min: 0, max: 5_000 })), { maxLength: 300 });
-  holds(
+  await holds(
     t,
     fc.property(steps, fc.array(fc.integer({ min: 0, max: 1_200 }), { maxLength: 300 }), (ups, backs) => {
       const window = new ReplayWindow();

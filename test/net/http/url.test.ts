@@ -1,6 +1,6 @@
 /** Valid, invalid and ambiguous request targets, and a round trip of any key through path and query. */
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import { once } from "node:events";
@@ -103,9 +103,9 @@ test("the length is limited, also when an escape would make the text shorter", (
   t.deepEqual(read(`/k/${"%C3%A9".repeat(512)}`), [["k", "é".repeat(512)], {}]);
 });
 
-test("any printable key survives a round trip through a segment, the query and URLSearchParams", (t) => {
+test("any printable key survives a round trip through a segment, the query and URLSearchParams", async (t) => {
   const text = fc.string({ unit: anyCharacter, maxLength: 50 }).filter((one) => !/[\u0000-\u001f\u007f]/.test(one));
-  holds(
+  await holds(
     t,
     fc.property(text, fc.array(text, { minLength: 1, maxLength: 3 }), (key, path) => {
       const target = `/k/${path.map(encodeURIComponent).join("/")}?key=${encodeURIComponent(key)}`;
@@ -115,10 +115,10 @@ test("any printable key survives a round trip through a segment, the query and U
   );
 });
 
-test("a segment decodes to exactly its escaped bytes, so different keys never collide", (t) => {
+test("a segment decodes to exactly its escaped bytes, so different keys never collide", async (t) => {
   const pieces = ["%", "2", "5", "e", "F", "/", ".", "%2F", "%2e", "%ff", "%c3%a9", "%25", "+", "a", "?", "&", "=", "#", "\u00e9", " "];
   let taken = 0;
-  holds(
+  await holds(
     t,
     fc.property(fc.array(fc.constantFrom(...pieces), { minLength: 1, maxLength: 8 }), (parts) => {
       const target = `/${parts.join("")}`;

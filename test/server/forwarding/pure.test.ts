@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { setImmediate } from "node:timers/promises";
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { assignEvenly } from "../../../lib/cluster/ring/assignments.ts";
 import { RequestQueue } from "../../../lib/server/forwarding/request-queue.ts";
 import { decode, encode } from "../../../lib/server/forwarding/codec.ts";
@@ -11,7 +11,7 @@ import { preferredHolders } from "../../../lib/server/forwarding/preference.ts";
 import { anyCharacter, holds } from "../../support/property.ts";
 import { compared } from "../../support/explained.ts";
 
-test("a message decodes to what was encoded", (t) => {
+test("a message decodes to what was encoded", async (t) => {
   const text = fc.oneof(fc.string({ unit: anyCharacter }), fc.constantFrom("$", "__proto__", "\ud800"));
   const number = fc.double().filter((value) => !Object.is(value, -0));
   const leaf = fc.oneof(
@@ -29,7 +29,7 @@ test("a message decodes to what was encoded", (t) => {
       fc.tuple(tie("message"), leaf).map(([key, value]) => ({ key, value })),
     ),
   }));
-  holds(
+  await holds(
     t,
     fc.property(message, (sent) => assert.deepEqual(decode(encode(sent)), sent)),
   );

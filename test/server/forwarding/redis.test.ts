@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Cluster } from "ioredis";
 import { createCluster } from "redis";
 import { FORWARD_PATH } from "../../../lib/server/forwarding/calls.ts";
@@ -28,7 +28,7 @@ test.serial("random programs get the same replies through a node that holds noth
     for (const mismatch of await findMismatches(expected, actual, program))
       assert.fail(JSON.stringify({ ...mismatch, earlier: undefined }));
   });
-  await holdsAsync(t, property, { numRuns: 15, unbiased: true });
+  await holdsAsync(t, property, { numRuns: 15, plugins: [fc.unbiased()] });
 });
 
 test.serial("transactions, scripts, databases, WAIT and notifications work on keys of other nodes", async (t) => {

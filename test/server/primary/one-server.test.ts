@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import test, { type ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { localBackend } from "../../../cmd/commands/console/backends.ts";
 import { execute } from "../../../cmd/commands/console/commands.ts";
 import { FORWARD_PATH } from "../../../lib/server/forwarding/calls.ts";
@@ -94,7 +94,7 @@ test.serial("every route and random programs get the same replies on the primary
       for (const mismatch of await findMismatches(expected, actual, program))
         assert.fail(JSON.stringify({ ...mismatch, earlier: undefined }));
     });
-    await holdsAsync(t, property, { numRuns: 5, unbiased: true });
+    await holdsAsync(t, property, { numRuns: 5, plugins: [fc.unbiased()] });
   }
 });
 

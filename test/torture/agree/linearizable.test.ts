@@ -1,7 +1,7 @@
 /** The checkers of the agreement campaign, against written-out histories and against a search of all orders. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { holds } from "../../support/property.ts";
 import { findLockViolation, findViolation, type Call, type Hold, type Step } from "./linearizable.ts";
 import { create, increment, read, write } from "./steps.ts";
@@ -37,7 +37,7 @@ function hasOrder(calls: readonly Call[], state: string): boolean {
   });
 }
 
-test("the checker agrees with a search of all orders", (t) => {
+test("the checker agrees with a search of all orders", async (t) => {
   const steps: (readonly [Step, string])[] = [
     ...["", "1", "2"].flatMap((value) => [[read, value] as const, [write(value), "ok"] as const]),
     ...["1", "2", "3"].map((sum) => [increment, sum] as const),
@@ -47,7 +47,7 @@ test("the checker agrees with a search of all orders", (t) => {
     .tuple(fc.constantFrom(...steps), fc.nat(9), fc.option(fc.nat(6), { freq: 3 }))
     .map(([[step, reply], startMs, ms]) => call(step, startMs, ms === null ? undefined : startMs + ms, reply));
   const agrees = (calls: Call[]): void => assert.equal(isLinearizable(...calls), hasOrder(calls, ""));
-  holds(t, fc.property(fc.array(anyCall, { maxLength: 7, size: "max" }), agrees), { numRuns: 2_000 });
+  await holds(t, fc.property(fc.array(anyCall, { maxLength: 7, size: "max" }), agrees), { numRuns: 2_000 });
 });
 
 test("holders of a lock must not overlap, and their fencing numbers must grow", (t) => {

@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { getRequestListener } from "@hono/node-server";
 import test, { type ExecutionContext } from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Hono } from "hono";
 import { respond } from "../../../../lib/api/http/exchange/response.ts";
 import { THIS_PROCESS } from "../../../../lib/core/interface/requester.ts";

@@ -1,7 +1,7 @@
 /** GET /v1/export and POST /v1/import copy keys between nodes without loss. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { KvOperation, KvValue } from "../../../../lib/core/interface/kv.ts";
 import type { PolicyRule } from "../../../../lib/core/policy/names.ts";
 import { elementsOf, membersOf } from "../../../../lib/core/json/json-parts.ts";

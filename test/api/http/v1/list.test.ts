@@ -1,7 +1,7 @@
 /** Listing and batches over real sockets, and property tests for cursors. */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeCursor, encodeCursor } from "../../../../lib/api/http/v1/list.ts";
 import { HttpError } from "../../../../lib/net/http/errors.ts";
 import { send } from "../../../support/http.ts";
@@ -11,8 +11,8 @@ import { compared } from "../../../support/explained.ts";
 
 const key = fc.string({ unit: "grapheme", minLength: 1, maxLength: 30 });
 
-test("a cursor decodes to its key only with its own prefix", (t) => {
-  holds(
+test("a cursor decodes to its key only with its own prefix", async (t) => {
+  await holds(
     t,
     fc.property(key, key, key, (last, prefix, other) => {
       const cursor = encodeCursor(last, prefix);
@@ -23,8 +23,8 @@ test("a cursor decodes to its key only with its own prefix", (t) => {
   );
 });
 
-test("any other text is rejected as a cursor", (t) => {
-  holds(
+test("any other text is rejected as a cursor", async (t) => {
+  await holds(
     t,
     fc.property(fc.oneof(fc.base64String(), fc.string()), (text) => {
       assert.throws(() => decodeCursor(text, "p"), HttpError);

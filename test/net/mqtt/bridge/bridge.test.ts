@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import test from "ava";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_DIGEST_KEY } from "../../../../lib/core/data/digest.ts";
 import { ConcordError } from "../../../../lib/core/errors.ts";
 import { Policies } from "../../../../lib/core/policy/names.ts";
