@@ -21,8 +21,6 @@ async function buildPackage() {
   rmSync("dist", { recursive: true, force: true });
   announce("the command, the page and the library (1/2)");
   await Promise.all([bundleCommand(), buildBrowserFiles(), compileLibrary(), compileCommonJs(CLIENTS)]);
-  for (const name of readdirSync("dist/cmd").filter((file) => /^(worker|redis_lua)\./.test(file)))
-    cpSync(join("dist/cmd", name), join("dist/lib/api/commands/scripting", name));
   announce("the type declarations (2/2)");
   execFileSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", ".ci/tsconfig.build.json"], { stdio: "inherit" });
   // Declarations that no entry point reaches would be a third of the installed files.

@@ -45,13 +45,6 @@ const TEST_SCRIPTS = [
   "test/torture/tools.ts",
 ];
 
-/** The Lua engine contains these, but its notices omit them. All have the MIT license. */
-const UNLISTED_IN_ENGINE = {
-  "Lua 5.1": "Copyright (C) 1994-2012 Lua.org, PUC-Rio.",
-  Emscripten: "Copyright (c) 2010-2014 Emscripten authors, see AUTHORS file.",
-  "musl libc": "Copyright © 2005-2020 Rich Felker, et al.",
-};
-
 /** Replaces the file at once, because other processes may be starting from it. */
 export function save(path, contents) {
   mkdirSync(dirname(path), { recursive: true });
@@ -59,16 +52,9 @@ export function save(path, contents) {
   renameSync(`${path}.${process.pid}`, path);
 }
 
-/**
- * All files land in one folder, so a module finds the Lua worker and the wire cutter beside itself, as it does in the sources.
- *
- * The Lua engine runs on Node 20 but declares Node 22, so as a dependency it would fail an installation with --engine-strict. It ships
- * inside the worker instead, and loads its WebAssembly from the worker's folder.
- */
+/** All files land in one folder, so a module finds the Lua worker and the wire cutter beside itself, as it does in the sources. */
 export async function bundleCommand() {
-  const engine = "./node_modules/lua-redis-wasm";
   const options = { ...OPTIONS, outdir: "dist/cmd", minifyWhitespace: true, write: false };
-  const alias = { "lua-redis-wasm": `${engine}/dist/index.node.mjs` };
   const entryPoints = {
     main: "cmd/bin.ts",
     "wire-cutter": "cmd/commands/up/wire-cutter.ts",
@@ -76,15 +62,9 @@ export async function bundleCommand() {
   };
   const results = await Promise.all([
     build({ ...options, entryPoints, plugins: [FEWER_CHUNKS] }),
-    build({ ...options, entryPoints: ["lib/api/commands/scripting/worker.ts"], alias, splitting: false }),
+    build({ ...options, entryPoints: ["lib/api/commands/scripting/worker.ts"], splitting: false }),
   ]);
   for (const { path, contents } of results.flatMap(({ outputFiles }) => outputFiles)) save(path, contents);
-  const read = (name) => readFileSync(join(engine, name));
-  for (const name of ["redis_lua.mjs", "redis_lua.wasm"]) save(`dist/cmd/${name}`, read(`dist/${name}`));
-  save("dist/cmd/redis_lua.LICENSE", read("LICENSE"));
-  const mit = /Permission is hereby granted[^]*/.exec(readFileSync("LICENSE", "utf8"))[0];
-  const unlisted = Object.entries(UNLISTED_IN_ENGINE).map(([name, copyright]) => `\n## ${name}\n\n${copyright}\n\n${mit}`);
-  save("dist/cmd/redis_lua.THIRD_PARTY_NOTICES.md", [read("THIRD_PARTY_NOTICES.md"), ...unlisted].join(""));
 }
 
 export function compileLibrary() {

@@ -180,8 +180,7 @@ const optionalLibraries = {
 const pageLibraries = { preact: "lib/web/" };
 
 const { dependencies } = JSON.parse(readFileSync(new URL("../package.json", import.meta.url), "utf8"));
-// The build bundles the Lua engine, so it is not a dependency.
-assert.deepStrictEqual([...Object.keys(dependencies), "lua-redis-wasm"].sort(), Object.keys(libraries).sort());
+assert.deepStrictEqual(Object.keys(dependencies).sort(), Object.keys(libraries).sort());
 
 const files = ["cmd", "lib"]
   .flatMap((root) => readdirSync(root, { recursive: true }).map((name) => `${root}/${name.replaceAll("\\", "/")}`))

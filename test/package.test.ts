@@ -97,12 +97,6 @@ test("a clone's command bundles the sources again after an edit, and only then",
   t.regex(await help(), /an edited line/);
 });
 
-test("the shipped notices cover the Lua engine's modules, interpreter and runtime", (t) => {
-  const notices = readFileSync(join(copy, "dist/cmd/redis_lua.THIRD_PARTY_NOTICES.md"), "utf8");
-  for (const name of ["lua_cjson.c", "Lua 5.1", "Emscripten", "musl libc"])
-    t.regex(notices.split(`\n## ${name}\n`)[1] ?? "", /^[^#]*Copyright[^#]*Permission is hereby granted/, name);
-});
-
 interface LockedPackage {
   readonly dev?: boolean;
   readonly dependencies?: object;

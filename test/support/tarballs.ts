@@ -8,7 +8,6 @@ import { plainEnvironment } from "./processes.ts";
 
 interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>;
-  readonly devDependencies: Readonly<Record<string, string>>;
 }
 
 const manifestIn = (folder: string) => JSON.parse(readFileSync(join(folder, "package.json"), "utf8")) as Manifest;
@@ -32,10 +31,9 @@ export function packCheckout(folder: string): Promise<string> {
   return pack(folder);
 }
 
-/** `folder` has the recorded program of a release (test/released). It gets today's dependencies, and the Lua engine that it lacks. */
+/** `folder` has the recorded program of a release (test/released). It gets today's dependencies. */
 export function packRecorded(folder: string): Promise<string> {
-  const today = manifestIn(ROOT);
-  const dependencies = { ...today.dependencies, "lua-redis-wasm": today.devDependencies["lua-redis-wasm"] };
+  const { dependencies } = manifestIn(ROOT);
   writeFileSync(join(folder, "bin.js"), '#!/usr/bin/env node\nimport "./main.js";\n');
   writeFileSync(join(folder, "package.json"), JSON.stringify({ ...manifestIn(folder), bin: { concord: "bin.js" }, dependencies }));
   return pack(folder);
