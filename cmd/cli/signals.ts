@@ -28,8 +28,7 @@ const PARENT_POLL_MS = 250;
 export function listenForStop(onForce: () => void): StopRequest {
   const isInTerminal = [process.stdin, process.stdout, process.stderr].some((stream) => stream.isTTY === true);
   let requestedAtMs: number | undefined;
-  let resolveRequested: (why?: string) => void = () => undefined;
-  const requested = new Promise<string | undefined>((resolve) => (resolveRequested = resolve));
+  const { promise: requested, resolve: resolveRequested } = Promise.withResolvers<string | undefined>();
   const requestStop = (why?: string): void => {
     requestedAtMs ??= performance.now();
     resolveRequested(why);

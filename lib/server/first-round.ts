@@ -69,10 +69,10 @@ export function createFirstRound({ replica, waitMsMax, unreadyMsMax, othersAreRe
 }
 
 function createGate(): Gate & { open(): void } {
-  let resolve: () => void = () => undefined;
+  const { promise: opened, resolve } = Promise.withResolvers<void>();
   const gate = {
     isOpen: false,
-    opened: new Promise<void>((done) => (resolve = done)),
+    opened,
     open(): void {
       gate.isOpen = true;
       resolve();

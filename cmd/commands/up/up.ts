@@ -139,8 +139,7 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
   for (const warning of await checkEarlierRun(plans)) logError(warning);
   print(paint("gray", `starting ${plans.length} ${plans.length === 1 ? "node" : "nodes"} …`));
   let isUp = false;
-  let endAll: (isLeft: false) => void = () => undefined;
-  const noneLeft = new Promise<false>((resolve) => (endAll = resolve));
+  const { promise: noneLeft, resolve: endAll } = Promise.withResolvers<false>();
   const supervisor = createSupervisor({
     plans,
     planNext: (nodes) =>

@@ -79,7 +79,6 @@ export function encodingNamed(name: string): string {
 
 /** Drops a byte order mark. Throws FormatError at the first invalid byte. */
 export async function* decode(bytes: AsyncIterable<Uint8Array>, encoding: string): Text {
-  // Always `stream: true`: without it, Node 20 decodes Windows-1252 as Latin-1.
   const decoder = new TextDecoder(encoding, { fatal: true });
   let line = 1;
   /** The end of the input so far, which may hold the start of a character. */

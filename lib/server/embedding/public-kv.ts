@@ -19,7 +19,7 @@ const bytes = v.pipe(
 );
 const key = v.pipe(
   v.string(),
-  v.check((text) => !/\p{Surrogate}/u.test(text), "has an unpaired surrogate"),
+  v.check((text) => text.isWellFormed(), "has an unpaired surrogate"),
 );
 const time = v.optional(v.pipe(v.number(), v.safeInteger(), v.minValue(0)));
 const entries = {

@@ -313,10 +313,7 @@ export class Scene {
   }
 
   #deadline(): AbortSignal {
-    // Node 20 may collect the signal of AbortSignal.timeout while only AbortSignal.any refers to it.
-    const late = new AbortController();
-    setTimeout(() => late.abort(), this.options.waitMs).unref();
-    return AbortSignal.any([this.options.stopping, late.signal]);
+    return AbortSignal.any([this.options.stopping, AbortSignal.timeout(this.options.waitMs)]);
   }
 }
 

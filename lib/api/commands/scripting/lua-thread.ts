@@ -41,7 +41,7 @@ const IDLE_MS = 60_000;
 /** For the worker's JavaScript: parsing, and the copies of messages. */
 const HEAP_MB_MAX = 256;
 
-/** For its compiled JavaScript. Node.js 24 would reserve 512 MiB per thread, which counts against `ulimit -d`. */
+/** For its compiled JavaScript. Node.js would reserve 512 MiB per thread, which counts against `ulimit -d`. */
 const CODE_MB_MAX = 64;
 
 export class LuaThread {
@@ -67,8 +67,8 @@ export class LuaThread {
   async run(job: Job, text: string, budget: Budget, onCall: CallHandler = () => Promise.resolve(null)): Promise<Value> {
     const turn = this.#turn;
     const usedBeforeMs = this.#usedMs;
-    let endTurn!: () => void;
-    this.#turn = new Promise((resolve) => (endTurn = resolve));
+    const { promise, resolve: endTurn } = Promise.withResolvers<void>();
+    this.#turn = promise;
     this.#waiting++;
     await turn;
     this.#waiting--;
@@ -226,11 +226,9 @@ class Instance {
 }
 
 function startWorker(workerData: SharedArrayBuffer): Worker {
+  const resourceLimits = { maxOldGenerationSizeMb: HEAP_MB_MAX, codeRangeSizeMb: CODE_MB_MAX };
+  // Node.js strips the types of the source itself.
+  const url = import.meta.url.endsWith(".js") ? new URL("./worker.js", import.meta.url) : new URL("./worker.ts", import.meta.url);
   // The flags of an embedding program, such as --input-type or --import, are not meant for this thread.
-  const options = { workerData, execArgv: [], resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX, codeRangeSizeMb: CODE_MB_MAX } };
-  if (import.meta.url.endsWith(".js"))
-    return new Worker(new URL("./worker.js", import.meta.url), { ...options, execArgv: ["--enable-source-maps"] });
-  // Run from the sources: tsx does not register itself in worker threads on Node 20.
-  const [loader, source] = [import.meta.resolve("tsx/esm/api"), new URL("./worker.ts", import.meta.url)].map((url) => JSON.stringify(url));
-  return new Worker(`import(${loader}).then((tsx) => (tsx.register(), import(${source})))`, { ...options, eval: true });
+  return new Worker(url, { workerData, execArgv: ["--enable-source-maps"], resourceLimits });
 }

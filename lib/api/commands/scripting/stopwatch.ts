@@ -6,8 +6,8 @@ const RESOLUTION_MS = 0.5;
 let sample = { atMs: -Infinity, cpuMs: 0 };
 
 /**
- * Returns a function that gives the milliseconds since this call. Node 20 has no clock for the CPU time of one thread. Elapsed time and the
- * CPU time of the whole process are both upper bounds of it, so the smaller one is used.
+ * Returns a function that gives the milliseconds since this call. The main thread also times the worker, and cannot read that
+ * thread's CPU time synchronously. Elapsed time and the CPU time of the whole process are both upper bounds of it, so the smaller is used.
  */
 export function startStopwatch(): () => number {
   const startedMs = performance.now();

@@ -71,7 +71,7 @@ class Session implements Watched {
     this.socket = socket;
   }
 
-  /** Node 24 sends responses in the order of their requests. So a stream also makes progress while an older one does. */
+  /** Node.js sends responses in the order of their requests. So a stream also makes progress while an older one does. */
   follow(stream: ServerHttp2Stream): { readonly steps: number } {
     const own = { steps: 0 };
     const queue = this.#queue;
