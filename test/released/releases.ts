@@ -106,5 +106,6 @@ export async function releasedProgram(t: Teardown, commit: string): Promise<read
 /** Links node_modules into the folder, so that the program finds its dependencies. */
 export async function asProgram(folder: string): Promise<readonly string[]> {
   await symlink(join(ROOT, "node_modules"), join(folder, "node_modules"), "junction");
-  return [join(folder, "main.js")];
+  // The recorded programs expect a version of @peculiar/x509 that loads this polyfill itself.
+  return [`--import=${import.meta.resolve("reflect-metadata")}`, join(folder, "main.js")];
 }

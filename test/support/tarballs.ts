@@ -34,7 +34,7 @@ export function packCheckout(folder: string): Promise<string> {
 /** `folder` has the recorded program of a release (test/released). It gets today's dependencies. */
 export function packRecorded(folder: string): Promise<string> {
   const { dependencies } = manifestIn(ROOT);
-  writeFileSync(join(folder, "bin.js"), '#!/usr/bin/env node\nimport "./main.js";\n');
+  writeFileSync(join(folder, "bin.js"), '#!/usr/bin/env node\nimport "reflect-metadata";\nimport "./main.js";\n');
   writeFileSync(join(folder, "package.json"), JSON.stringify({ ...manifestIn(folder), bin: { concord: "bin.js" }, dependencies }));
   return pack(folder);
 }
