@@ -81,11 +81,11 @@ test("pages are joined into one map, set or list of pairs, and a reply that cann
     ];
     for (const replyOf of shapes) {
       await output.sendPages(async (onPage) => [["a", "b"], ["c"], []].forEach((names) => onPage(replyOf(names))));
-      t.is(String(socket.read()), String(encodeReplies([replyOf(["a", "b", "c"])], protocol)));
+      t.is(String(socket.read(socket.readableLength)), String(encodeReplies([replyOf(["a", "b", "c"])], protocol)));
     }
     for (const reply of [1, [2, Infinity], 3]) output.send(reply);
     output.flush();
-    t.is(String(socket.read()), ":1\r\n-ERR failed\r\n:3\r\n");
+    t.is(String(socket.read(socket.readableLength)), ":1\r\n-ERR failed\r\n:3\r\n");
   }
 });
 
