@@ -227,8 +227,9 @@ class Instance {
 
 function startWorker(workerData: SharedArrayBuffer): Worker {
   const resourceLimits = { maxOldGenerationSizeMb: HEAP_MB_MAX, codeRangeSizeMb: CODE_MB_MAX };
+  const compiled = new URL("./worker.js", import.meta.url);
   // Node.js strips the types of the source itself.
-  const url = import.meta.url.endsWith(".js") ? new URL("./worker.js", import.meta.url) : new URL("./worker.ts", import.meta.url);
+  const url = import.meta.url.endsWith(".js") ? compiled : new URL("./worker.ts", import.meta.url);
   // The flags of an embedding program, such as --input-type or --import, are not meant for this thread.
   return new Worker(url, { workerData, execArgv: ["--enable-source-maps"], resourceLimits });
 }
