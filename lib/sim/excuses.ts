@@ -10,17 +10,12 @@ export const EXCUSES = {
   "copy-lost": "A disk that loses a write stops being a copy of it, also if a quorum, a new node or `may-stop` has counted on it.",
   "copy-moved": "While a ring moves a partition, quorums and the order of writes may not hold for it.",
 
-  // Touches
-  "deadline-passed": "It returns if the old deadline had passed at A.",
-  "ending-forgotten": "It can also return if A has deleted thousands of other such keys, no longer holds the key, or a disk damages it",
-  "first-ttl-unseen": "An extension is lost if a first TTL that it had not seen runs out elsewhere.",
-  "later-value": "It is also lost if the old deadline passes at a node that has had a later value of the key.",
-
   // Time
   "time-guessed": "A TTL or a lock can end early or late if it runs while a node guesses the time, as after a reboot.",
   "clocks-agree": "So it can if the clocks agree on another time, and the cluster follows them.",
   "time-delayed": "A node that took its time from a delayed message can be off by that delay.",
-  "removal-waits": "Expired values can stay on the disk until the time is confirmed and shared, or while a site's hubs are full.",
+  "removal-waits":
+    "Expired values can stay on the disk until the time is confirmed and shared, while a member is absent, or while a site's hubs are full.",
 
   // Primaries and voters
   "majority-lost": "Acknowledged writes can be lost, and unanswered ones can appear in part, if a majority of the voters lose their disks",

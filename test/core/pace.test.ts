@@ -5,6 +5,7 @@ import { Scrub } from "../../lib/core/store/scrub.ts";
 import { SCRUB_AT_OPEN_BYTES_MAX } from "../../lib/core/store/store-open.ts";
 import { createClock } from "../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks } from "../support/driven-nodes.ts";
+import { createSweep } from "../support/sweep.ts";
 
 const MIB = 1024 * 1024;
 
@@ -68,7 +69,8 @@ test("a slice of a scrub reads one large value, also after many small ones", asy
 test("a slice of a sweep removes one large value, and the next slices the others", async (t) => {
   const { store } = (await withLargeValues(3, { ttlMs: 1 })).node.replica;
   const laterMs = store.latestMs + 10;
-  const sweep = () => store.sweep(laterMs, 256, laterMs, undefined, new Slice()).length;
+  const expiry = createSweep(store);
+  const sweep = () => expiry.slice({ wallMs: laterMs, monotonicMs: 0 }, 256, true, new Slice()).entries.length;
   t.deepEqual([sweep(), sweep(), sweep(), sweep()], [1, 1, 1, 0]);
 });
 

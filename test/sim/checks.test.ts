@@ -20,6 +20,7 @@ import { World } from "../../lib/sim/world/world.ts";
 import { related } from "../support/explained.ts";
 import { intercept } from "../../lib/sim/intercept.ts";
 import { listFiles, readText } from "../tidy/tree.ts";
+import { dotsOf } from "../../lib/core/data/entry.ts";
 
 interface Fixture {
   readonly world: World;
@@ -159,7 +160,9 @@ test("detects an operation that no client requested, and an early expiry", async
     const early = await createFixture();
     early.view.submit([{ key: "a", observed: undefined, records: [] }]);
     early.store.put("a", { contentType: "", value: Buffer.from("1"), expiresAtMs: EPOCH_MS + ttlMs }, EPOCH_MS);
-    early.store.sweep(EPOCH_MS + ttlMs + 1_000, 10, EPOCH_MS);
+    const hasty = { slice: () => early.store.remove("a", dotsOf(early.store.read("a")), EPOCH_MS) };
+    early.view.watchSweep(hasty as never);
+    hasty.slice();
     t.is(early.world.failure?.check, check);
   }
 });

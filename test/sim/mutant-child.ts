@@ -4,6 +4,7 @@ import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 import { DELIVERY_LAW } from "../api/delivery/law.ts";
 import { EXPIRY_LAWS } from "../cluster/expiry/laws.ts";
+import { TERM_LAWS } from "../cluster/expiry/term-laws.ts";
 import { CONFLICT_LAWS } from "../cluster/kv/conflict-laws.ts";
 import { play } from "../cluster/primary/scenario.ts";
 import { LAWS } from "../core/collections/schedule-laws.ts";
@@ -23,7 +24,7 @@ export interface TrialResult {
   readonly detail?: string | undefined;
 }
 
-const NAMED_LAWS = { delivery: [DELIVERY_LAW], conflicts: CONFLICT_LAWS, expiry: EXPIRY_LAWS };
+const NAMED_LAWS = { delivery: [DELIVERY_LAW], conflicts: CONFLICT_LAWS, expiry: EXPIRY_LAWS, terms: TERM_LAWS };
 
 // A crash ends the search, but does not count as catching the bug (mutant-verdict.ts).
 process.on("unhandledRejection", (error) => report({ check: CRASHED, detail: String(error) }));

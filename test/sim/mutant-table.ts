@@ -180,29 +180,12 @@ const digests: readonly Mutant[] = [
   {
     name: "an entry that arrives twice is counted twice",
     file: "lib/core/store/store.ts",
-    find: "if (isSame && touches === undefined)",
-    replace: `if (isSame) for (const sibling of after) this.tally.root.add(sibling.digest);
-    if (isSame && touches === undefined)`,
+    find: "if (isSame) return outcome;",
+    replace: "if (isSame) for (const sibling of after) this.tally.root.add(sibling.digest);\n    if (isSame) return outcome;",
   },
 ];
 
-const expiry: readonly Mutant[] = [
-  {
-    name: "an expired value is removed without a dot",
-    file: "lib/core/store/store.ts",
-    find: "const change = this.remove(key, [dot], nowMs, false, read(key));",
-    replace: `const before = this.read(key);
-        const after = remove(before, [dot]);
-        if (after.length !== before.length) this.#apply(key, before, after, []);
-        const change = undefined as Change | undefined;`,
-  },
-  {
-    name: "values from other nodes are swept without a grace period",
-    file: "lib/core/store/expiry.ts",
-    find: "=== ownName ? 0 : SWEEP_FOREIGN_AFTER_MS;",
-    replace: "=== ownName ? 0 : 0;",
-  },
-];
+const expiry: readonly Mutant[] = [];
 
 const operations: readonly Mutant[] = [
   {
@@ -214,14 +197,14 @@ const operations: readonly Mutant[] = [
   {
     name: "a tag includes expired values",
     file: "lib/core/data/condition.ts",
-    find: "tagOf(digestKey, key, dotsShown(unexpired, nowMs))",
-    replace: "tagOf(digestKey, key, dotsShown(siblings, nowMs))",
+    find: "const shown = unended(siblings, nowMs);",
+    replace: "const shown = unended(siblings, 0);",
   },
   {
     name: "a touch resolves conflicts",
-    file: "lib/core/store/touches.ts",
-    find: "observed: dotsOf(touches), isStored: true, touches }",
-    replace: "observed: touches.length > 0 ? undefined : dotsOf(touches), isStored: true, touches }",
+    file: "lib/core/store/terms.ts",
+    find: "observed: dotsOf(groups.filter(isTerm)),",
+    replace: "observed: dotsOf(groups),",
   },
 ];
 

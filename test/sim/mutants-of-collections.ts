@@ -117,7 +117,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
       "this.removeOwnValue(state.expiredBase);",
       "",
     ],
-    ["a copy of a deleted whole value is kept for its parts", "store/touches.ts", "showsCopies && !outlived.every(isEnded)", "showsCopies"],
+    ["a copy of a deleted whole value is kept", "store/copies.ts", "copies.length === 0 ||", "copies.length >= 0 ||"],
   ].map(([name, file, find, replace]) => ({
     name: `collection laws: ${name}`,
     laws: true,
@@ -125,12 +125,6 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     find: find!,
     replace: replace!,
   })),
-  {
-    name: "a node that missed a counter's first TTL takes its expiry for a deletion",
-    file: "lib/core/store/touches.ts",
-    find: "isCertain && ",
-    replace: "",
-  },
   {
     name: "peers count as copies of a deletion that damage has interrupted",
     file: "lib/cluster/replica/write.ts",

@@ -5,8 +5,8 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: "only one slice of expired values is removed per tick, whatever the backlog",
     file: "lib/cluster/replica/background-work.ts",
-    find: "this.#isBehind = this.#store.takeHasMoreToSweep() || 2 * siblings >= limit || slice.isOver || collections.hasMore;",
-    replace: "this.#isBehind = changes.length > limit;",
+    find: "mayHideMore || 2 * entries.length >= limit || slice.isOver || hasMore;",
+    replace: "changes.length > limit;",
   },
   {
     name: "a member that is away holds expired collections back for only a month",
@@ -40,22 +40,10 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     replace: "!peer.member.isUp || (!hasCopy(peer) && !isHolder(table, partition, peer.id))",
   },
   {
-    name: "the removal of an expired copy does not name its first deadline",
-    file: "lib/core/store/store.ts",
-    find: "return after.length > 0 ? [] : expiredCopies(",
-    replace: "return after.length >= 0 ? [] : expiredCopies(",
-  },
-  {
-    name: "a sibling that stays counts as the replacement of an expired value",
-    file: "lib/core/store/live-set.ts",
-    find: "if (!by.some(wasHere)) return by;",
-    replace: "if (by.length > 0) return by;",
-  },
-  {
     name: "a member that has expired cannot be removed by name",
     laws: "expiry",
     file: "lib/core/collections/writer.ts",
-    find: "if (before === undefined) this.#remove(key, dotsOf(additionsIn(held)), held);",
+    find: "if (before === undefined) this.#remove(key, dotsOf(withoutMarks(held)), held);",
     replace: "if (before === undefined) this.#remove(key, [], held);",
   },
   {
@@ -68,8 +56,8 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: "a step of the time shifts no string's deadline",
     file: "lib/cluster/replica/deadline-shift.ts",
-    find: "values, atMs + byMs, fromMs)",
-    replace: "values, atMs + 0 * byMs, fromMs)",
+    find: "group, statedMs + byMs, fromMs)",
+    replace: "group, statedMs + 0 * byMs, fromMs)",
   },
   {
     name: "a step of the time shifts no collection's deadline",

@@ -40,8 +40,8 @@ export const SHOP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "shops: a hub leaves the expired collections to their writers",
-    file: "lib/cluster/expiry/collection-sweep.ts",
-    find: " || (hasPaused && this.#hasSpokes())",
+    file: "lib/cluster/expiry/sweep.ts",
+    find: "this.#deps.hasSpokes() || ",
     replace: "",
   },
 ];

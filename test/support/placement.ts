@@ -12,6 +12,7 @@ import { applyOperation } from "../../lib/cluster/replica/operations.ts";
 import { atOnce } from "../../lib/core/steps.ts";
 import type { Operation } from "../../lib/cluster/replica/input.ts";
 import { openTestStore, type TestStore } from "./stores.ts";
+import { sweepAlone } from "./sweep.ts";
 
 export const KEY = "k";
 
@@ -49,8 +50,10 @@ export class Placement {
     return this.apply(at, { write: { contentType: "", value: Buffer.from(JSON.stringify(value)), expiresAtMs: 0, ...more } });
   }
 
+  /** Needs the proof that the product's sweep asks for: no other node holds a write that is new here. */
   sweep(at: number): void {
-    for (const { entry } of this.stores[at]!.sweep(this.nowMs, 100, this.nowMs)) this.#note(at, entry.gone);
+    if (this.stores.some((other) => other.read(KEY).some(({ dot }) => !this.stores[at]!.context.has(dot)))) return;
+    for (const { entry } of sweepAlone(this.stores[at]!, this.nowMs)) this.#note(at, entry.gone);
   }
 
   push(from: number, to: number): void {
@@ -59,7 +62,7 @@ export class Placement {
     this.#unsent[from]![to] = undefined;
     const [sender, receiver] = [this.stores[from]!, this.stores[to]!];
     receiver.merge(sender.wireEntry(KEY, gone), sender.context.clone(), this.nowMs);
-    for (const { entry } of receiver.touches.unsent.splice(0)) this.#note(to, entry.gone);
+    for (const { entry } of receiver.unsent.splice(0)) this.#note(to, entry.gone);
   }
 
   /** Pushes until nothing is pending. */

@@ -10,6 +10,7 @@ import { openStore } from "../../lib/core/store/store-open.ts";
 import { readPastDamage } from "../../lib/core/rows/walk.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { createRandom } from "./deterministic.ts";
+import { isTerm, withoutTerms } from "../../lib/core/data/lives.ts";
 
 export interface TestStore {
   readonly store: Store;
@@ -92,14 +93,15 @@ export function inconsistencies(store: Store): string[] {
   let keys = 0;
   for (const [row, record] of rowsOf(store.reader, ENTRY)) {
     keys++;
-    for (const { dot, digest, expiresAtMs } of decodeSiblings(record)) {
+    for (const sibling of decodeSiblings(record)) {
+      const { dot, digest, expiresAtMs, isOrphan } = sibling;
       const name = dotKey(dot.incarnation, dot.counter);
       if (live.has(name)) found.push(`${formatDot(dot)} is live twice`);
       if (!store.context.has(dot)) found.push(`${formatDot(dot)} is live and unseen`);
       live.set(name, row.slice(ENTRY.length));
       root.add(digest);
       dotRoot.add(dotHash(store.options.digestKey, dot.incarnation, dot.counter));
-      if (expiresAtMs > 0) expiring.add(name);
+      if (isTerm(sibling) ? isOrphan === true : expiresAtMs > 0) expiring.add(name);
     }
   }
   if (!root.equals(store.root)) found.push("the root is not the sum of the contents");
@@ -109,12 +111,14 @@ export function inconsistencies(store: Store): string[] {
   if (unaccounted !== 0) found.push(`${unaccounted} dots are neither live nor gone`);
   if (store.keyCount !== keys) found.push(`keyCount ${store.keyCount} of ${keys}`);
   const several = [...rowsOf(store.reader, ENTRY)]
-    .filter(([, record]) => decodeSiblings(record).length > 1)
+    .filter(([, record]) => withoutTerms(decodeSiblings(record)).length > 1)
     .map(([row]) => row.slice(ENTRY.length));
   const listed = [...rowsOf(store.reader, SEVERAL)].map(([row]) => row.slice(SEVERAL.length));
   if (several.join("\n") !== listed.join("\n"))
     found.push(`the keys with several siblings are ${several.join()}, but the index lists ${listed.join()}`);
-  const distinct = new Set([...rowsOf(store.reader, ENTRY)].flatMap(([, record]) => decodeSiblings(record).map(({ digest }) => digest)));
+  const distinct = new Set(
+    [...rowsOf(store.reader, ENTRY)].flatMap(([, record]) => withoutTerms(decodeSiblings(record)).map(({ digest }) => digest)),
+  );
   const distinctRoot = new Digest();
   for (const digest of distinct) distinctRoot.add(digest);
   if (storeHash(store.root, store.count, store.duplicates.total) !== storeHash(distinctRoot, distinct.size))

@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import type { Change, LocalWrite } from "../../lib/core/store/change.ts";
-import { formatDot, type Dot } from "../../lib/core/data/dot.ts";
+import { includesDot, formatDot, type Dot } from "../../lib/core/data/dot.ts";
 import { dotsOf } from "../../lib/core/data/entry.ts";
 import { decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message, Push, RepairAnswer, RepairRequest } from "../../lib/core/wire/message.ts";
@@ -18,6 +18,7 @@ import { PushLog } from "../../lib/cluster/push/push.ts";
 import { START_MS } from "./deterministic.ts";
 import { inconsistencies, json, liveDots, openTestStore, stateOf, type TestStore } from "./stores.ts";
 import { answerRequest } from "./repair-answer.ts";
+import { sweepAlone } from "./sweep.ts";
 
 export const PULL_OPTIONS: PullOptions = {
   answerBytesMax: 256 * 1024,
@@ -99,8 +100,8 @@ export class World {
   }
 
   sweep(side: number): void {
-    for (const change of this.store(side).sweep(this.nowMs, 2, this.nowMs)) {
-      const gone = change.before.filter((sibling) => !change.after.includes(sibling));
+    for (const change of sweepAlone(this.store(side), this.nowMs, 2)) {
+      const gone = change.before.filter((sibling) => !includesDot(dotsOf(change.after), sibling.dot));
       this.#note(side, change, dotsOf(gone));
     }
   }

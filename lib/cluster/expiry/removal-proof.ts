@@ -1,14 +1,14 @@
 /**
- * Proves that an expired collection may be removed. A removal replicates as a deletion, so no other node may hold a write to it that this
+ * Proves that an expired key or field may be removed. A removal replicates as a deletion, so no other node may hold a write to it that this
  * one has not seen: an extension of the TTL would come too late, and members would outlive their deadline. Elapsed time proves nothing.
  *
  * For each node that may hold the key, one of these must be true:
  *
- *   it has answered    after the deadline, it has shown no dot of the collection that is new here. The question stores nothing, so it
+ *   it has answered    after the deadline, it has shown no dot of the key that is new here. The question stores nothing, so it
  *                      also works under steady writes and on full disks
  *   its horizon        has passed the deadline (horizons.ts), here or at a node that has answered
- *   its last contact   was before the collection was created (membership/contacts.ts). So a dead member keeps only the collections
- *                      that existed when it died
+ *   its last contact   was before the key was created (membership/contacts.ts). So a dead member keeps only the keys that
+ *                      existed when it died
  */
 import { deadlineKey } from "../../core/collections/entries.ts";
 import type { Lifetime } from "../../core/collections/renewals.ts";
@@ -184,7 +184,7 @@ export class RemovalProof {
 
 const NO_KEY = `${MEMBERS}000`;
 
-/** The first of these nodes that may hold an unseen write to a collection with this lifetime. */
+/** The first of these nodes that may hold an unseen write to a key with this lifetime. */
 export function whoMayHold(holders: readonly HolderTimes[], { beganMs, endedMs }: Lifetime): HolderTimes | undefined {
   // A creation after the end was stamped by a wrong clock, and says nothing.
   const createdMs = isFarAhead({ ms: beganMs, tick: 0 }, endedMs) ? 0 : beganMs;

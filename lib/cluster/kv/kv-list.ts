@@ -23,6 +23,7 @@ import type { RangeReader } from "../../core/partitions/merged-reader.ts";
 import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
 import { readPastDamage } from "../../core/rows/walk.ts";
 import { show, type ShowOptions } from "./kv-view.ts";
+import type { Store } from "../../core/store/store.ts";
 
 /** The maximum number of keys per page. */
 const LIST_MAX = 10_000;
@@ -79,11 +80,17 @@ export function listKeys(storage: RangeReader, showOptions: ShowOptions, options
 /** Keys counted per call. This takes a few milliseconds if the storage implements `count`. */
 const COUNTED_MAX = 20_000;
 
-export function countKeys(storage: RangeReader, { prefix = "", start }: KvCountOptions): KvCount {
+/** Leaves out the hidden keys of these stores. */
+export function countKeys(
+  storage: RangeReader,
+  { prefix = "", start }: KvCountOptions,
+  stores: readonly Pick<Store, "hidden">[] = [],
+): KvCount {
   const { from, to } = remainingRange(ENTRY, { prefix, start, limit: COUNTED_MAX });
   if (from >= to) return { count: 0, next: undefined };
   const { count, next } = storage.count?.(from, to, COUNTED_MAX) ?? countByReading(storage, from, to);
-  return { count, next: next === undefined ? undefined : keyFromBytes(next.slice(ENTRY.length)) };
+  const hidden = count === 0 ? 0 : stores.reduce((sum, store) => sum + store.hidden.countWithin(from, next ?? to), 0);
+  return { count: Math.max(0, count - hidden), next: next === undefined ? undefined : keyFromBytes(next.slice(ENTRY.length)) };
 }
 
 /** The keys have just been counted, so the storage knows most of the sums. */

@@ -10,7 +10,7 @@ import type { Store } from "../../core/store/store.ts";
 import { dotsShown, tagOf } from "../../core/data/condition.ts";
 import type { DigestKey } from "../../core/data/digest.ts";
 import { formatDot, type Dot } from "../../core/data/dot.ts";
-import { isExpired, type Sibling, type Siblings } from "../../core/data/entry.ts";
+import type { Sibling, Siblings } from "../../core/data/entry.ts";
 import { CONTESTED_NAMES_MAX, type Contested, type KvValue, type KvReceipt } from "../../core/interface/kv.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { alternativesOf, show as shownBy, type Shown } from "../../core/policy/policy.ts";
@@ -103,8 +103,7 @@ export class KvView implements KvValue {
   }
 
   get tag(): string {
-    const unexpired = this.#held.filter((sibling) => !isExpired(sibling, this.#options.nowMs));
-    return tagOf(this.#options.digestKey, this.#key, dotsShown(unexpired, this.#options.nowMs));
+    return tagOf(this.#options.digestKey, this.#key, dotsShown(this.#held, this.#options.nowMs));
   }
 
   get partsExpireAtMs(): ReadonlyMap<string, number> {

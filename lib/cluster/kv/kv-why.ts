@@ -13,6 +13,7 @@ import { formatStreamId, HEAD_NAME, idInName } from "../../core/collections/stre
 import { Stream } from "../../core/collections/stream.ts";
 import { COUNTER_MAX, formatDot, includesDot, type Dot } from "../../core/data/dot.ts";
 import { byTime, isExpired, type Sibling, type Siblings } from "../../core/data/entry.ts";
+import { isTerm, withoutTerms } from "../../core/data/lives.ts";
 import { isMemberKey, membersPrefix } from "../../core/data/reserved-keys.ts";
 import { COLLECTION_TYPES, TYPE_NAMES, type Collection, type CollectionType } from "../../core/interface/collections.ts";
 import type { KvHolder, KvValue, KvWhy, KvWhyGone, KvWhyWrite } from "../../core/interface/kv.ts";
@@ -65,9 +66,12 @@ export function explain(about: WhyAbout): KvWhy {
   const { showing, key, siblings, hidden, store } = about;
   const shown = show(showing, key, siblings);
   const removedMembers = store.recentRemovals.under(membersPrefix(key)).filter(isOfMember);
-  const gone = [...removedMembers.sort((a, b) => (a.written?.stamp.ms ?? 0) - (b.written?.stamp.ms ?? 0)), ...store.recentRemovals.of(key)];
+  const gone = [
+    ...removedMembers.sort((a, b) => (a.written?.stamp.ms ?? 0) - (b.written?.stamp.ms ?? 0)),
+    ...store.recentRemovals.of(key),
+  ].filter(({ written }) => written === undefined || !isTerm(written));
   const members = [shown?.collection ?? [], hidden].flat().map((collection) => memberWrites(about, collection, gone));
-  const writes = [...siblings]
+  const writes = [...withoutTerms(siblings)]
     .sort((a, b) => byTime(b, a))
     .map((sibling): KvWhyWrite => {
       const expired = isExpired(sibling, showing.nowMs);
@@ -85,7 +89,8 @@ export function explain(about: WhyAbout): KvWhy {
     .slice(-GONE_MAX)
     .reverse()
     .map((removal) => ({ ...goneOf(removal), byWriter: removerOf(removal, gone, store) }));
-  const rule = shown !== undefined && hidden.length > 0 ? becauseOfTypes(shown, hidden) : becauseOf(shown, siblings, showing.nowMs);
+  const rule =
+    shown !== undefined && hidden.length > 0 ? becauseOfTypes(shown, hidden) : becauseOf(shown, withoutTerms(siblings), showing.nowMs);
   const { names = [] } = shown?.contested ?? {};
   const contested =
     names.length === 0 ? "" : `; the latest of several values is shown for ${names.map((name) => JSON.stringify(name)).join(", ")}`;

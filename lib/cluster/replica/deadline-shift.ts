@@ -12,9 +12,10 @@ import { unlessHidden } from "../../core/collections/renewals.ts";
 import { DUE } from "../../core/collections/rows.ts";
 import { CollectionWriter, type ChangedEntry } from "../../core/collections/writer.ts";
 import type { Context } from "../../core/data/context.ts";
-import { dotOfKey, type Dot } from "../../core/data/dot.ts";
-import type { Siblings } from "../../core/data/entry.ts";
-import { dotAtEnd, EXPIRY, expiryAfter, keyOfRow, prefixEnd, type EntryKey } from "../../core/data/layout.ts";
+import type { Dot } from "../../core/data/dot.ts";
+import { unended, type Siblings } from "../../core/data/entry.ts";
+import { EXPIRY, expiryAfter, keyOfRow, prefixEnd, type EntryKey } from "../../core/data/layout.ts";
+import { groupsIn, isTerm, statedMsOf, statementsIn } from "../../core/data/lives.ts";
 import { isMemberKey, ownerOf } from "../../core/data/reserved-keys.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { StorageKey } from "../../core/ports.ts";
@@ -23,7 +24,7 @@ import { ENTRY_OVERHEAD_BYTES, hasDiskSpace } from "../../core/rows/disk-space.t
 import { readPastDamage, type Row } from "../../core/rows/walk.ts";
 import { hasIncarnationCapacity } from "../../core/store/capacity.ts";
 import type { Store } from "../../core/store/store.ts";
-import { touchValues } from "../../core/store/touches.ts";
+import { setDeadline } from "../../core/store/terms.ts";
 import type { Pusher } from "../push/pusher.ts";
 import type { Operation } from "./input.ts";
 import type { TimeStep } from "./time-exchange.ts";
@@ -64,19 +65,14 @@ export class DeadlineShift {
     const outputs: Output[] = [];
     const bytesMax = store.pendingBytes + SLICE_BYTES;
     // The values may be views of the storage engine's memory.
-    for (const [row, key] of rows.map((one) => [one.key, this.#keyToExamine(one)] as const)) {
+    for (const [row, key] of rows.map((one) => [one.key, entryKeyOf(one)] as const)) {
       if (store.pendingBytes > bytesMax) return outputs;
-      if (key !== undefined) this.#shift(key, outputs);
+      this.#shift(key, outputs);
       this.#cursors.set(index, `${row}\0`);
     }
     if (next === undefined) this.#cursors.delete(index);
     else this.#cursors.set(index, next);
     return outputs;
-  }
-
-  #keyToExamine({ key, value }: Row): EntryKey | undefined {
-    if (key.startsWith(DUE)) return deadlineKey(key.slice(DUE.length + SCORE_BYTES));
-    return this.#isStated(dotOfKey(dotAtEnd(key))) ? keyOfRow(value) : undefined;
   }
 
   #shift(key: EntryKey, outputs: Output[]): void {
@@ -93,15 +89,15 @@ export class DeadlineShift {
     }
   }
 
-  /** Concurrent values with one deadline may be shown merged, so they move together. */
   #shiftValues(key: EntryKey, stored: Siblings): ChangedEntry[] {
     const { fromMs, byMs } = this.#step;
     // The copy of a hidden field would show.
     const held = isMemberKey(key) ? unlessHidden(stored, this.#store.collections.hiddenOf(ownerOf(key))) : stored;
-    const stated = held.filter(({ dot, expiresAtMs }) => expiresAtMs > fromMs && this.#isStated(dot));
-    return [...new Set(stated.map(({ expiresAtMs }) => expiresAtMs))].flatMap((atMs) => {
-      const values = held.filter(({ expiresAtMs }) => expiresAtMs === atMs);
-      return touchValues(this.#store, key, values, atMs + byMs, fromMs).map(({ entry }) => entry);
+    return groupsIn(unended(held, fromMs)).flatMap((group) => {
+      const statedMs = Math.max(0, ...statementsIn(group).map((one) => (this.#isStated(one.dot) ? statedMsOf(one) : 0)));
+      const { expiresAtMs } = group[0]!;
+      if (statedMs <= fromMs || expiresAtMs === 0 || statedMs + byMs <= expiresAtMs || group.every(isTerm)) return [];
+      return [setDeadline(this.#store, key, group, statedMs + byMs, fromMs).entry];
     });
   }
 
@@ -115,6 +111,10 @@ export class DeadlineShift {
     writer.setDeadline({ version: deadline.version, expiresAtMs: statedMs + byMs });
     return writer.entries;
   }
+}
+
+function entryKeyOf({ key, value }: Row): EntryKey {
+  return key.startsWith(DUE) ? deadlineKey(key.slice(DUE.length + SCORE_BYTES)) : keyOfRow(value);
 }
 
 /** A write's deadlines may have been computed before a step. */

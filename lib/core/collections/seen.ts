@@ -6,6 +6,7 @@
  * version vector as a whole.
  */
 import type { Context } from "../data/context.ts";
+import { TERM_TYPE } from "../data/digest.ts";
 import { coverageBy, type Dot, type Incarnation } from "../data/dot.ts";
 import { dotsOf } from "../data/entry.ts";
 import { membersPrefix } from "../data/reserved-keys.ts";
@@ -88,7 +89,8 @@ export class SinceRead {
     for (const { key, dot, written } of type === "list" ? ofRead : [...undated, ...ofRead]) {
       const { part, id } = placeOf(key);
       const value = written?.value;
-      if (part === type) members.set(id, value && memberIn(type, id, [{ ...written, value, dot, expiresAtMs: 0, digest: "" }], 0));
+      if (part === type && written?.contentType !== TERM_TYPE)
+        members.set(id, value && memberIn(type, id, [{ ...written, value, dot, expiresAtMs: 0, digest: "" }], 0));
     }
     return members;
   }

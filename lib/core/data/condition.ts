@@ -8,7 +8,7 @@ import { expiredDotsIn } from "../policy/stored.ts";
 import { ByteWriter, writeDot } from "./codec.ts";
 import { shortHash, type DigestKey } from "./digest.ts";
 import type { Dot } from "./dot.ts";
-import { dotsOf, isExpired, type Siblings } from "./entry.ts";
+import { dotsOf, unended, type Siblings } from "./entry.ts";
 import type { EntryKey } from "./layout.ts";
 
 export type Condition =
@@ -42,15 +42,15 @@ export function hashOfDots(digestKey: DigestKey, key: EntryKey, dots: readonly D
   return shortHash(digestKey, writer.view());
 }
 
-/** The dots from which the tag of these values is computed. */
-export function dotsShown(unexpired: Siblings, nowMs: number): readonly Dot[] {
-  const ended = expiredDotsIn(unexpired, nowMs);
-  return ended.length === 0 ? dotsOf(unexpired) : [...dotsOf(unexpired), ...ended];
+/** The dots from which the tag of these siblings is computed. Terms count, so that a change of the TTL changes it. */
+export function dotsShown(siblings: Siblings, nowMs: number): readonly Dot[] {
+  const shown = unended(siblings, nowMs);
+  const ended = expiredDotsIn(shown, nowMs);
+  return ended.length === 0 ? dotsOf(shown) : [...dotsOf(shown), ...ended];
 }
 
 export function isMet(condition: Condition, digestKey: DigestKey, key: EntryKey, siblings: Siblings, nowMs: number): boolean {
-  const unexpired = siblings.filter((sibling) => !isExpired(sibling, nowMs));
-  return isMetBy(condition, unexpired.length === 0 ? undefined : () => tagOf(digestKey, key, dotsShown(unexpired, nowMs)));
+  return isMetBy(condition, unended(siblings, nowMs).length === 0 ? undefined : () => tagOf(digestKey, key, dotsShown(siblings, nowMs)));
 }
 
 /** `tag` returns the key's tag; it is undefined if the key has no value. */

@@ -5,7 +5,7 @@
  * store that violates it has lost data, and must not propagate the loss as deletions.
  */
 import type { Context } from "./context.ts";
-import { Digest, DotHasher, type DigestKey, type Duplicates, type Hash128 } from "./digest.ts";
+import { Digest, DotHasher, TERM_HASH, type DigestKey, type Duplicates, type Hash128 } from "./digest.ts";
 import type { Dot } from "./dot.ts";
 
 /** The numbers that the status shows. */
@@ -25,6 +25,7 @@ interface Recorded {
   readonly count: number;
   readonly keyCount: number;
   readonly gone: number;
+  readonly terms: number;
 }
 
 export class Tally {
@@ -38,6 +39,8 @@ export class Tally {
   keyCount: number;
   /** The number of seen writes that are replaced or deleted. */
   gone: number;
+  /** How many of the values are terms (lives.ts). */
+  terms: number;
   readonly #hasher: DotHasher;
 
   constructor(digestKey: DigestKey, recorded?: Recorded) {
@@ -47,6 +50,7 @@ export class Tally {
     this.count = recorded?.count ?? 0;
     this.keyCount = recorded?.keyCount ?? 0;
     this.gone = recorded?.gone ?? 0;
+    this.terms = recorded?.terms ?? 0;
   }
 
   /** The number of seen writes that are neither stored nor counted as removed. If it is not 0, the store has lost data. */
@@ -60,6 +64,7 @@ export class Tally {
     this.#hasher.hash(dot.incarnation, dot.counter);
     this.dotRoot.addDot(this.#hasher);
     this.count++;
+    if (digest === TERM_HASH) this.terms++;
   }
 
   subtract(dot: Dot, digest: Hash128): void {
@@ -67,6 +72,7 @@ export class Tally {
     this.#hasher.hash(dot.incarnation, dot.counter);
     this.dotRoot.subtractDot(this.#hasher);
     this.count--;
+    if (digest === TERM_HASH) this.terms--;
   }
 
   /** Subtracts a value whose hash is at `digestAt` in its record. */
@@ -88,6 +94,7 @@ export class Tally {
     }
     this.count = other.count;
     this.keyCount = other.keyCount;
+    this.terms = other.terms;
   }
 
   /** Describes the first mismatch; undefined if there is none. */

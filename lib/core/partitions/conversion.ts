@@ -9,20 +9,7 @@
  */
 import { CLEARING } from "../collections/rows.ts";
 import { decodeSiblings } from "../data/codec.ts";
-import {
-  DELETED,
-  DOUBTED,
-  ENTRY,
-  EXPIRY,
-  INDEX,
-  keyOfRow,
-  MARK,
-  META,
-  OVERWRITTEN,
-  prefixEnd,
-  SEVERAL,
-  type EntryKey,
-} from "../data/layout.ts";
+import { ENTRY, EXPIRY, INDEX, keyOfRow, MARK, META, prefixEnd, SEVERAL, type EntryKey } from "../data/layout.ts";
 import { Tally } from "../data/tally.ts";
 import { ConcordError } from "../errors.ts";
 import type { Storage, StorageChange, StorageKey } from "../ports.ts";
@@ -47,9 +34,7 @@ export type OnProgress = (progress: ConversionProgress) => Promise<void> | void;
 
 /** The kinds of rows that belong to one key, and where they name it. Rows of other kinds are derived, and rebuilt when a store opens. */
 const KEYED_ROWS: readonly (readonly [kind: string, keyOf: (row: Row) => EntryKey])[] = [
-  ...[DELETED, OVERWRITTEN, DOUBTED, ENTRY, MARK, SEVERAL, CLEARING].map(
-    (kind) => [kind, ({ key }: Row) => key.slice(kind.length)] as const,
-  ),
+  ...[ENTRY, MARK, SEVERAL, CLEARING].map((kind) => [kind, ({ key }: Row) => key.slice(kind.length)] as const),
   ...[INDEX, EXPIRY].map((kind) => [kind, ({ value }: Row) => keyOfRow(value)] as const),
 ];
 

@@ -14,6 +14,7 @@
  */
 import type { Dot } from "../data/dot.ts";
 import { isExpired, latestOf, type Sibling, type Siblings } from "../data/entry.ts";
+import { withoutTerms } from "../data/lives.ts";
 import { validateJson } from "../json/json.ts";
 import { compareNumbers } from "./decimal.ts";
 import { concurrentHyperLogLogs, unionOf } from "./hyperloglog.ts";
@@ -36,7 +37,8 @@ export interface Shown extends Stored {
 }
 
 /** Returns undefined if the key has no unexpired value. */
-export function show(policy: PolicyName, siblings: Siblings, nowMs: number): Shown | undefined {
+export function show(policy: PolicyName, held: Siblings, nowMs: number): Shown | undefined {
+  const siblings = withoutTerms(held);
   const latest = latestOf(siblings, nowMs);
   if (latest === undefined) return undefined;
   if (siblings.length === 1 && policy !== "max" && policy !== "min" && !isStored(latest))

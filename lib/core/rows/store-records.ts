@@ -20,10 +20,12 @@ export interface Meta {
   readonly keyFingerprint: string;
   /** The number of seen writes that are replaced or deleted. */
   readonly gone: number;
+  /** Stored only if there are any, so that 0.13.0 can read the record until the cluster level rises. */
+  readonly terms: number;
 }
 
-export function metaOf({ root, dotRoot, count, keyCount, gone }: Tally, stamp: Stamp, digestKey: DigestKey): Meta {
-  return { root: root.toHash(), dotRoot: dotRoot.toHash(), count, keyCount, gone, stamp, keyFingerprint: fingerprintOf(digestKey) };
+export function metaOf({ root, dotRoot, count, keyCount, gone, terms }: Tally, stamp: Stamp, digestKey: DigestKey): Meta {
+  return { root: root.toHash(), dotRoot: dotRoot.toHash(), count, keyCount, gone, terms, stamp, keyFingerprint: fingerprintOf(digestKey) };
 }
 
 /** Cached, because the key rarely changes. */
@@ -44,6 +46,7 @@ export function encodeMeta(meta: Meta): Uint8Array {
   writer.varint(meta.stamp.tick);
   writer.fixedChars(meta.keyFingerprint);
   writer.varint(meta.gone);
+  if (meta.terms > 0) writer.varint(meta.terms);
   return writer.view();
 }
 
@@ -58,6 +61,7 @@ export function decodeMeta(bytes: Uint8Array): Meta {
     stamp: { ms: reader.uint48(), tick: reader.varint(0xffff) },
     keyFingerprint: reader.fixedChars(8),
     gone: reader.varint(Number.MAX_SAFE_INTEGER),
+    terms: reader.left > 0 && bytes.at(-1) !== 0 ? reader.varint(Number.MAX_SAFE_INTEGER) : 0,
   };
   reader.end();
   return meta;

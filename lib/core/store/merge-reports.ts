@@ -1,5 +1,6 @@
 /** Turns merge outcomes into outputs: changed keys, new conflicts, and peers whose clock is far ahead. */
 import type { EntryKey } from "../data/layout.ts";
+import { withoutTerms } from "../data/lives.ts";
 import type { Output } from "../interface/output.ts";
 import { Arrival } from "./arrival.ts";
 import type { MergeOutcome } from "./change.ts";
@@ -46,5 +47,5 @@ function isChange(outcome: MergeOutcome): boolean {
 }
 
 function createsSibling(outcome: MergeOutcome): boolean {
-  return !(outcome instanceof Arrival) && outcome.after.length > Math.max(1, outcome.before.length);
+  return !(outcome instanceof Arrival) && withoutTerms(outcome.after).length > Math.max(1, withoutTerms(outcome.before).length);
 }

@@ -13,18 +13,15 @@ import { includesDot, type Dot } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { Ring, RingPool, type RecentList } from "../data/ring-buffer.ts";
 import type { Stamp } from "../data/time.ts";
-import type { Touched } from "../data/touched.ts";
 import type { StoredValue } from "./arrival.ts";
 
 /** At most about 6 MB. If more values are replaced while a peer is offline, that peer must repair itself first. */
 export const RECENT_REMOVALS_MAX = 16_384;
 
-/** The author, time and content of a removed value, for diagnostics and for resolving touches. */
+/** The author, time and content of a removed value. */
 export interface Written {
   readonly writer: string;
   readonly stamp: Stamp;
-  readonly expiresAtMs: number;
-  readonly touched?: Touched | undefined;
   readonly contentType: string;
   /** Undefined if the value was too large to keep. */
   readonly value?: Uint8Array | undefined;
@@ -136,15 +133,15 @@ export class RecentRemovals {
 }
 
 /** Copies the value, so that it does not keep a larger buffer alive. A small Buffer would keep 8 KiB of Node's pool. */
-function rememberedOf({ writer, stamp, expiresAtMs, touched, contentType, value }: Written): Written {
+function rememberedOf({ writer, stamp, contentType, value }: Written): Written {
   const isSmall = value !== undefined && value.length <= REMEMBERED_BYTES_MAX;
-  return { writer, stamp, expiresAtMs, touched, contentType, value: isSmall ? new Uint8Array(value) : undefined };
+  return { writer, stamp, contentType, value: isSmall ? new Uint8Array(value) : undefined };
 }
 
 /** The record may end before its value. */
 function writtenIn(record: Uint8Array, valueAt: number): Written {
-  const { writer, stamp, expiresAtMs, touched, contentType } = firstHeadIn(record);
-  return { writer, stamp, expiresAtMs, touched, contentType, value: record.length < valueAt ? undefined : record.subarray(valueAt) };
+  const { writer, stamp, contentType } = firstHeadIn(record);
+  return { writer, stamp, contentType, value: record.length < valueAt ? undefined : record.subarray(valueAt) };
 }
 
 /** A slot holds the replacing dot, three lengths, the key and the record. The record is cut before its hash if the value is large. */

@@ -11,7 +11,7 @@ import { decodeSiblings } from "../data/codec.ts";
 import { contentHash, Digest, DotHasher } from "../data/digest.ts";
 import { dotKey, dotOfKey, includesDot, type Dot, type DotKey } from "../data/dot.ts";
 import { dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
-import { storedSweepAt, sweepAt } from "./expiry.ts";
+import { hasExpiryRow, storedSweepAt, sweepAt } from "./expiry.ts";
 import {
   prefixEnd,
   CONTEXT,
@@ -187,7 +187,7 @@ export class Scrub {
     const row = valueAt(store.reader, indexAt(incarnation, counter));
     if (row === undefined || row === "damaged" || keyOfRow(row) !== key)
       unindexed.set(dotKey(incarnation, counter), { dot: sibling.dot, key });
-    if (sibling.expiresAtMs !== 0) this.#visitExpiry(key, sibling);
+    if (hasExpiryRow(sibling)) this.#visitExpiry(key, sibling);
     tally.add(sibling.dot, sibling.digest);
   }
 

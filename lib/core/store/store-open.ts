@@ -20,7 +20,7 @@ import { decodeMeta, encodeMeta, metaOf, type Meta } from "../rows/store-records
 import { DamagedRecordError } from "../rows/damaged.ts";
 import { contentHash, shortHash } from "../data/digest.ts";
 import { dotOfKey, type Dot } from "../data/dot.ts";
-import { sweepAt } from "./expiry.ts";
+import { hasExpiryRow, sweepAt } from "./expiry.ts";
 import type { Sibling, Siblings } from "../data/entry.ts";
 import { ConcordError } from "../errors.ts";
 import {
@@ -48,6 +48,7 @@ import { Store, type StoreOptions } from "./store.ts";
 import { Tally } from "../data/tally.ts";
 import { compareStamps, STAMP_ZERO, type Stamp } from "../data/time.ts";
 import { hasRows, readPastDamage, valueAt } from "../rows/walk.ts";
+import { withDeadlines } from "../data/lives.ts";
 
 /** A store with up to this many values and bytes is scrubbed while it is opened, which takes about 100 ms. */
 export const SCRUB_AT_OPEN_MAX = 20_000;
@@ -229,7 +230,7 @@ function recount(options: StoreOptions, at: StorageKey, siblings: Siblings, sums
     sums.tally.add(sibling.dot, sibling.digest);
     if (sibling.writer === options.name && compareStamps(sibling.stamp, sums.stamp) > 0) sums.stamp = sibling.stamp;
     rows.push({ key: indexAt(sibling.dot.incarnation, sibling.dot.counter), value: key });
-    if (sibling.expiresAtMs !== 0) rows.push({ key: sweepAt(sibling, options.name), value: key });
+    if (hasExpiryRow(sibling)) rows.push({ key: sweepAt(sibling, options.name), value: key });
   }
   sums.tally.keyCount++;
   return rows;
@@ -242,7 +243,7 @@ function intactSiblings(options: StoreOptions, at: StorageKey, siblings: Sibling
     ...sibling,
     digest: contentHash(options.digestKey, key, sibling.contentType, sibling.value),
   }));
-  return sameKey ? hashed.filter((sibling, i) => sibling.digest === siblings[i]!.digest) : hashed;
+  return sameKey ? withDeadlines(hashed.filter((sibling, i) => sibling.digest === siblings[i]!.digest)) : hashed;
 }
 
 function recordedMeta(storage: Storage): Meta | undefined {

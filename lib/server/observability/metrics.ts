@@ -9,7 +9,7 @@ import { LATENCY_BOUNDS_S, type RouteMeter } from "../../net/listener/meter.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { BrokerLink } from "../../net/mqtt/link.ts";
 import type { GrpcEndpoint } from "../../api/grpc/handler.ts";
-import { heldIn } from "../../cluster/expiry/collection-sweep.ts";
+import { heldIn } from "../../cluster/expiry/sweep.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { KvStores } from "../../cluster/kv/kv-stores.ts";
 import type { Store } from "../../core/store/store.ts";

@@ -12,6 +12,7 @@
  */
 import type { Dot } from "../../core/data/dot.ts";
 import type { Sibling } from "../../core/data/entry.ts";
+import { isTerm } from "../../core/data/lives.ts";
 import { Policies, type PartsPolicy } from "../../core/policy/names.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
 import type { Coverage } from "../coverage.ts";
@@ -119,7 +120,11 @@ export class Merging {
   }
 
   /** The final checks, after convergence. */
-  checkEnd(world: WorldView, textsOf: (key: string) => readonly (string | undefined)[]): void {
+  checkEnd(
+    world: WorldView,
+    textsOf: (key: string) => readonly (string | undefined)[],
+    siblingsOf: (key: string) => readonly Sibling[],
+  ): void {
     for (const key of new Set([...MERGING_KEYS, COUNTED_OBJECT])) {
       if (key.endsWith("expiring")) continue;
       const texts = textsOf(key);
@@ -130,7 +135,7 @@ export class Merging {
     }
     if (judges(world, "miscounted", RESET_COUNTER, this.#counting.length))
       for (const text of textsOf(RESET_COUNTER)) this.#checkReset(world, Number(text ?? 0));
-    checkLimited(world);
+    checkLimited(world, siblingsOf(LIMITED_COUNTER));
   }
 
   #checkReset(world: WorldView, total: number): void {
@@ -174,12 +179,14 @@ function pastOf(ledger: Ledger, record: WriteRecord): Set<WriteRecord> {
   return past;
 }
 
-function checkLimited(world: WorldView): void {
+function checkLimited(world: WorldView, held: readonly Sibling[]): void {
   const writes = world.ledger.records.filter(({ key, state }) => key === LIMITED_COUNTER && state === "durable");
-  const ttls = writes.filter(({ sibling }) => sibling?.touched !== undefined && sibling.expiresAtMs !== 0);
+  const ttls = writes.filter(
+    ({ sibling }) => sibling !== undefined && (isTerm(sibling) || sibling.touched !== undefined) && sibling.expiresAtMs !== 0,
+  );
   // Its TTL is a year. After that, an increment rightly begins a counter without one.
   if (ttls.length === 0 || world.events.trueMs > 365 * 86_400_000 || !judges(world, "ttl-removed", LIMITED_COUNTER, ttls.length)) return;
-  const lasting = writes.find(({ fate, sibling }) => fate === "live" && sibling?.expiresAtMs === 0);
+  const lasting = held.find(({ expiresAtMs }) => expiresAtMs === 0);
   if (lasting !== undefined) world.fail("ttl-removed", `${world.ledger.label(lasting.dot)} of ${LIMITED_COUNTER} never expires`);
 }
 

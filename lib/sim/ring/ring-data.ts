@@ -59,7 +59,10 @@ class RingObserver implements Observer {
 
   #intercept(): void {
     intercept(this.#stores, "create", (create) => this.#observe(create()));
-    intercept(this.#replica, "step", (step, input) => (input.type === "write" ? this.#checkStep(input, step) : step()));
+    intercept(this.#replica, "step", (step, input) => {
+      for (const { store, expiry } of this.#replica.placement.copies) this.#observers.get(store)?.watchSweep(expiry);
+      return input.type === "write" ? this.#checkStep(input, step) : step();
+    });
   }
 
   recordMetPeers(): void {

@@ -14,7 +14,7 @@ import { dotKey, type Dot } from "../../core/data/dot.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import type { Bounded } from "../../core/rows/disk-space.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { CONTEXT, DELETED, ENTRY, entryAt, INDEX, markAt, OVERWRITTEN, prefixEnd, UNDO, type EntryKey } from "../../core/data/layout.ts";
+import { CONTEXT, ENTRY, entryAt, INDEX, markAt, prefixEnd, UNDO, type EntryKey } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { copyAt, decodeCopy, MODE, partitionOfRow, prefixBytesOf, prefixOf, type CopyState } from "../../core/partitions/partition-rows.ts";
 import { allPartitions, partitionOf } from "../../core/partitions/slots.ts";
@@ -350,8 +350,6 @@ export class Disk {
     const partition = partitionOfRow(row);
     if (partition !== undefined) this.#deps.onCopyLost?.(partition);
     if (isEntry(row)) this.#deps.onLost?.(Context.of(dotsOf(decodeSiblings(this.#rows.get(row)!))));
-    // Such a row records that a client has ended a value, but does not name the deletion.
-    else if ([DELETED, OVERWRITTEN].includes(row[prefixBytesOf(row)]!)) this.#deps.onLost?.(this.#context);
   }
 
   #loseCopies(): void {

@@ -7,6 +7,7 @@
  * Values have no checksums, and are copied only if they are views of a larger buffer. `records` presents them as checksummed records, so
  * the same contract tests, including damage, run on both storages.
  */
+import { getHeapStatistics } from "node:v8";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { keptCopyOf } from "../../core/data/bytes.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -163,4 +164,10 @@ function growthOf(batch: StorageBatch, values: ShardedMap<Uint8Array>): number {
     if (value !== undefined) growth += key.length + value.length;
   }
   return growth;
+}
+
+/** Whether less than a quarter of the heap is left, or less than a quarter of what the process takes is left of the machine or container. */
+export function isShortOfMemory(): boolean {
+  const { used_heap_size: used, heap_size_limit: limit } = getHeapStatistics();
+  return used > 0.75 * limit || process.availableMemory() < process.memoryUsage.rss() / 4;
 }

@@ -13,6 +13,7 @@ import { valueAt } from "../../core/rows/walk.ts";
 import { migratedOf, setMigrated } from "../folder.ts";
 import type { CompactableStorage } from "../lmdb/compaction.ts";
 import { splitContexts } from "./context-chunks.ts";
+import { dropEndedValues } from "./ended-values.ts";
 import { groupIndex } from "./index-blocks.ts";
 import { countRemoved } from "./removed-count.ts";
 import { dropRestoreMark } from "./restore-mark.ts";
@@ -25,7 +26,13 @@ interface Migration {
 }
 
 /** Only append to this list, because folders record their position in it. */
-const MIGRATIONS: readonly Migration[] = [{ file: groupIndex }, { rows: splitContexts }, { rows: dropRestoreMark }, { rows: countRemoved }];
+const MIGRATIONS: readonly Migration[] = [
+  { file: groupIndex },
+  { rows: splitContexts },
+  { rows: dropRestoreMark },
+  { rows: countRemoved },
+  { rows: dropEndedValues },
+];
 
 /** `onRewrite` is called before a conversion that takes as long as a compaction. Rejects with ConcordError. */
 export async function migrateFile(folder: string, storage: CompactableStorage, onRewrite = (): void => undefined): Promise<void> {

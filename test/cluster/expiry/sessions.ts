@@ -1,5 +1,5 @@
 /** Hashes with TTLs in a virtual cluster. */
-import { heldIn } from "../../../lib/cluster/expiry/collection-sweep.ts";
+import { heldIn } from "../../../lib/cluster/expiry/sweep.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { Plan, PlannedNode } from "../../../lib/sim/plan.ts";
 import { keys, VirtualCluster } from "../../support/virtual-cluster.ts";

@@ -156,7 +156,7 @@ test("a node that returns forty days after another has left does not make that a
   t.deepEqual([membersAt("n1"), membersAt("n2")], [["n2"], ["n1"]]);
 });
 
-test("a value whose first TTL a node has missed survives there, although another node has removed an older copy as expired", async (t) => {
+test("a value whose first TTL a node has missed survives there, although it has expired at another node", async (t) => {
   const [key] = sessions(1) as [string];
   const cluster = await SessionCluster.started(listing(3));
   await cluster.run("n1", [{ key, value: Buffer.from("1") }]);
@@ -166,11 +166,10 @@ test("a value whose first TTL a node has missed survives there, although another
   const healFirst = cluster.isolate("n2");
   await cluster.extend("n2", [key], LONG_MS);
   await cluster.start("n3");
-  // Without repairs, n3 gets only the push of the removal.
   const { puller } = cluster.machine("n3").running!.node.replica.copy;
   puller.pause(cluster.machine("n3").clock.now());
   await cluster.pass(MINUTE_MS);
-  t.is(cluster.kv("n3").get(key), undefined);
+  t.is(cluster.kv("n1").get(key), undefined);
   cluster.stop("n1");
   healFirst();
   await cluster.pass(15_000);

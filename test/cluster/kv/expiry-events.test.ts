@@ -134,13 +134,14 @@ async function startWithString() {
   return { ...cluster, a, b, heard: kindsAt(b) };
 }
 
-test("a string that its writer does not remove is reported five seconds after its deadline, and not again", async (t) => {
+test("a string that its writer does not remove is reported at its deadline, and not again", async (t) => {
   const { b, heard, tick, heal } = await startWithString();
-  await tick(6_999);
+  await tick(1_999);
   t.deepEqual(heard, []);
   await tick(1);
-  t.deepEqual([heard, b.kv.keyCount()], [["expire"], 1]);
+  t.deepEqual(heard, ["expire"]);
   await tick(60_000);
+  t.deepEqual([b.kv.keyCount(), b.node.replica.store.keyCount], [0, 1]);
   await heal();
   t.deepEqual([heard, b.kv.keyCount()], [["expire"], 0]);
   await write(b, { value: ONE });

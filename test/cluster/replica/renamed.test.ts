@@ -8,6 +8,7 @@ import { createClock, START_MS } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { damage, inconsistencies, json, openTestStore, rowsOf, stateOf, type TestStore } from "../../support/stores.ts";
 import { setField } from "../expiry/sessions.ts";
+import { sweepAlone } from "../../support/sweep.ts";
 
 const EXPIRES_MS = START_MS + 10_000;
 
@@ -30,8 +31,8 @@ test("a store opens under another name without damage, and removes its values wi
   const old = await writtenAs("a");
   const { store, rebuilt, healed } = await openTestStore("b", { storage: old.storage });
   t.deepEqual([rebuilt, healed, stateOf(store)], [undefined, undefined, stateOf(old.store)]);
-  t.deepEqual(store.sweep(EXPIRES_MS - 1, 10, EXPIRES_MS), []);
-  t.is(store.sweep(EXPIRES_MS + SWEEP_FOREIGN_AFTER_MS, 10, EXPIRES_MS).length, 2);
+  t.deepEqual(sweepAlone(store, EXPIRES_MS - 1), []);
+  t.is(sweepAlone(store, EXPIRES_MS + SWEEP_FOREIGN_AFTER_MS).length, 2);
   t.deepEqual([store.count, inconsistencies(store)], [0, []]);
 });
 
@@ -49,7 +50,7 @@ test("a scrub in the background moves the rows to where the new name puts them",
   await side.persist();
   const again = await side.reopen();
   t.deepEqual([again.store.wasOpenedUnchecked, keysOf(again, EXPIRY).length], [false, 2]);
-  const sweptAt = (ms: number): string[] => again.store.sweep(ms, 10, ms).map(({ key }) => key);
+  const sweptAt = (ms: number): string[] => sweepAlone(again.store, ms).map(({ key }) => key);
   t.deepEqual([sweptAt(EXPIRES_MS), sweptAt(EXPIRES_MS + SWEEP_FOREIGN_AFTER_MS)], [["b"], ["a"]]);
 });
 

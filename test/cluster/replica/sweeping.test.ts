@@ -18,8 +18,11 @@ import {
 import { json, openTestStore } from "../../support/stores.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
 import { someOf } from "../../support/explained.ts";
+import { sweepAlone } from "../../support/sweep.ts";
 
 const TTL_MS = 2_000;
+/** The sweep asks its peers this long after a deadline. */
+const ASKED_AFTER_MS = 3_000;
 const COUNT = 1_000;
 const SLICE = 100;
 
@@ -29,6 +32,11 @@ const sessions = (count: number, prefix = "session") =>
 const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
 const sweptIn = (outputs: readonly Output[]): number =>
   sum(outputs.map((output) => (output.type === "event" && output.event.kind === "swept" ? output.event.siblings : 0)));
+
+/** As if the operator had forgotten all members, so that the sweep needs no proof. */
+function withoutHolders({ members }: Replica): void {
+  Object.defineProperty(members.contacts, "holders", { value: [] });
+}
 
 /** The values removed by each step of a replica that follows its own `continue`. */
 function steps(replica: Replica, elapsedMs: number, onStep: () => unknown = () => undefined): number[] {
@@ -44,7 +52,7 @@ test("thousands of values that expire together are gone from all nodes after one
   const { nodes, tick } = await createDrivenCluster(["a", "b", "c"], { sweepMax: SLICE, pushKeysMax: COUNT + 1_000 });
   await Promise.all(nodes.map(({ kv }, i) => kv.write(sessions(COUNT, `of${i} `))));
   await untilAll(nodes, 3 * COUNT);
-  await tick(TTL_MS);
+  await tick(TTL_MS + ASKED_AFTER_MS);
   await untilAll(nodes, 0);
   t.deepEqual(
     nodes.map(({ node }) => node.replica.store.keyCount),
@@ -91,6 +99,7 @@ test("while a peer accepts no pushes, sweeping is limited to one slice per tick 
   const held = await createDrivenNode("a", { peers: ["b"], sweepMax: SLICE, pushKeysMax: 10 * SLICE });
   meet(held, "b");
   const { replica } = held.node;
+  withoutHolders(replica);
   // Nothing is queued while no peer is up.
   const operations = Array.from({ length: COUNT }, (_, i) => ({ key: `x${i}`, write: json("1", { expiresAtMs: at(10).wallMs }) }));
   do replica.step({ type: "write", ticket: 1, operations, copies: 1, local: true }, at(0));
@@ -103,7 +112,7 @@ test("while a peer accepts no pushes, sweeping is limited to one slice per tick 
   t.is(sweptIn(replica.step({ type: "continue" }, at(2_000))), 2);
 });
 
-test("a value whose writer is gone is removed an hour later, by the first node to check", async (t) => {
+test("a value whose writer is gone and forgotten is removed an hour later, by the first node to check", async (t) => {
   const [clock, network, names] = [createClock(), createMemoryNetwork(), ["a", "b", "c"]];
   const nodes = await Promise.all(names.map((name) => createDrivenNode(name, { peers: names, clock, network, sweepMax: SLICE })));
   const [a, b, c] = nodes as [DrivenNode, DrivenNode, DrivenNode];
@@ -113,6 +122,7 @@ test("a value whose writer is gone is removed an hour later, by the first node t
   await untilAll([b, c], COUNT);
   network.detach("a");
   await a.node.stop();
+  for (const { node } of [b, c]) withoutHolders(node.replica);
   clock.advance(TTL_MS + SWEEP_FOREIGN_AFTER_MS);
   b.node.tick();
   await untilAll([b, c], 0);
@@ -127,6 +137,7 @@ test("a node that starts with its clock ahead removes nothing early, even in the
   const boot = () => ({ id: "boot", uptimeMs: 0, countedMs: 0 });
   const time = new ClusterTime({ now: ahead, boot, saved: undefined, stampMs: 0, isEmpty: false });
   const replica = new Replica(store, { ...REPLICA_DEFAULTS, peers: ["b"], name: "a", address: "a" }, createRandom(1), ahead, time);
+  withoutHolders(replica);
   const turnBegan = time.read(ahead);
   const ms = at(0).wallMs;
   time.onReport({ id: "b" }, { ms, clockMs: ms, guessMs: ms, errorMs: 0, ageMs: 600_000, trust: TRUST.sure }, 0, 0);
@@ -136,7 +147,7 @@ test("a node that starts with its clock ahead removes nothing early, even in the
 
 test("after its time has gone back, a primary still removes the values of other writers at their deadline", async (t) => {
   const [{ store }, { store: other }] = [await openTestStore("a"), await openTestStore("b")];
-  const sweep = (ms: number) => store.sweep(at(ms).wallMs, SLICE, at(ms).wallMs).length;
+  const sweep = (ms: number) => sweepAlone(store, at(ms).wallMs).length;
   store.foreignRows.rewind();
   t.deepEqual([sweep(7_200_000), sweep(0)], [0, 0]);
   const { entry } = other.put("k", json("1", { expiresAtMs: at(60_000).wallMs }), at(0).wallMs);

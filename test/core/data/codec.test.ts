@@ -20,6 +20,7 @@ import type { Context } from "../../../lib/core/data/context.ts";
 import type { Sibling } from "../../../lib/core/data/entry.ts";
 import { anyContext, anyDot, anySiblings, plain } from "../../support/messages.ts";
 import { holds } from "../../support/property.ts";
+import { withDeadlines } from "../../../lib/core/data/lives.ts";
 
 const MALFORMED = { code: "malformed" };
 
@@ -161,7 +162,7 @@ test("siblings round-trip, and a truncated record is rejected", async (t) => {
     t,
     fc.property(anySiblings, (siblings) => {
       const bytes = encodeSiblings(siblings);
-      assert.deepEqual(plain(decodeSiblings(bytes)), plain(siblings));
+      assert.deepEqual(plain(decodeSiblings(bytes)), plain(withDeadlines(siblings)));
       assert.deepEqual(encodeSiblings(decodeSiblings(bytes)), bytes);
       for (let length = 0; length < bytes.length; length++) assert.throws(() => decodeSiblings(bytes.subarray(0, length)), MALFORMED);
     }),

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import * as fc from "fast-check";
 import { decodeSiblings, encodeSiblings } from "../../../lib/core/data/codec.ts";
-import { asCopy, byOriginal, withCopies } from "../../../lib/core/store/touches.ts";
+import { asCopy, byOriginal, withCopies } from "../../../lib/core/store/copies.ts";
 import { COUNTER_MAX, type Dot } from "../../../lib/core/data/dot.ts";
 import { dotsOf, latestOf, type Siblings } from "../../../lib/core/data/entry.ts";
 import { dotsSeenIn } from "../../../lib/core/policy/stored.ts";

@@ -5,7 +5,7 @@ import * as fc from "fast-check";
 import { addElement, estimate } from "../../../lib/api/commands/binary/cardinality.ts";
 import { latestOf } from "../../../lib/core/data/entry.ts";
 import { HyperLogLog } from "../../../lib/core/policy/hyperloglog.ts";
-import { byOriginal } from "../../../lib/core/store/touches.ts";
+import { withoutTerms } from "../../../lib/core/data/lives.ts";
 import { holds, holdsAsync } from "../../support/property.ts";
 import { CommandNodes } from "../collections/command-nodes.ts";
 import { detailsOf } from "../../support/property-details.ts";
@@ -74,8 +74,7 @@ function keepsAdditions(shownAt: (nodes: CommandNodes, at: number) => Uint8Array
       check(at, all);
       assert.equal(await nodes.run(at, "PFCOUNT k"), estimate(sketchOf(all)));
       assert.ok(nodes.nodes[at]!.kv.siblings("k").length <= 1);
-      // Concurrent touches leave several copies of one value, which lives as long as the last of them.
-      const ends = [...byOriginal(nodes.siblings(at))].map((copies) => Math.max(...copies.map((copy) => copy.expiresAtMs || Infinity)));
+      const ends = withoutTerms(nodes.siblings(at)).map(({ expiresAtMs }) => expiresAtMs);
       assert.ok(new Set(ends).size <= 1 || all.length === 0, "one deadline");
     }
     assert.equal(new Set(nodes.texts()).size, 1);

@@ -104,8 +104,8 @@ for (const [type, storing, change] of TYPES) {
     const property = fc.asyncProperty(schedules, async (steps) => {
       const nodes = await CommandNodes.create(NODES, storing);
       let changes = 0;
-      // A deadline spares a collection that another node has created (test/core/collections/schedule-laws.ts).
-      if (storing === "members") await nodes.run(0, change(++changes)).then(() => nodes.converge());
+      // A deadline spares a string or a collection that another node has created (test/core/collections/schedule-laws.ts).
+      if (storing === "members" || type === "string") await nodes.run(0, change(++changes)).then(() => nodes.converge());
       const history = await play(nodes, steps, async (at, { kind, amount }) => {
         const reply = await nodes.run(at, kind === "change" ? change(++changes) : kind === "expire" ? `EXPIRE k ${amount}00` : "PERSIST k");
         return kind !== "change" && reply === 1;
@@ -126,7 +126,7 @@ for (const [type, storing, change] of TYPES) {
   });
 
   test(`${type}: an extension made before the deadline wins, though the key has expired on other nodes`, async (t) => {
-    // A string that was changed elsewhere has been replaced, and an extension does not bring a replaced value back.
+    // Concurrent changes of a string do not merge.
     const during = anySchedule([type === "string" ? "expire" : "change", "expire"], fc.constant(5));
     const before = anySchedule(["change", "expire"], fc.constant(5));
     const property = fc.asyncProperty(before, during, fc.boolean(), async (first, second, changesAfter) => {
@@ -152,18 +152,21 @@ for (const [type, storing, change] of TYPES) {
       assert.deepEqual(nodes.texts(), [undefined, undefined, extended]);
       await nodes.converge();
       assert.equal(new Set(nodes.texts()).size, 1);
-      // A whole value is removed on time, with the changes that only it had. Members wait for the peers, so all changes are kept.
-      if (storing === "whole") assert.equal(nodes.texts()[0], extended);
-      else
-        assert.deepEqual(
-          membersAt(nodes),
-          membersAt(
-            await runPartitioned(
-              [...Array(changes).keys()].map((n) => change(n + 1)),
-              [],
-            ),
-          ),
-        );
+      // The removal waits for the peers, so all changes are kept.
+      const inTurn = await runStoring(
+        storing,
+        Array.from({ length: changes }, (_, n) => change(n + 1)),
+        [[]],
+      );
+      const partsAt = (some: CommandNodes) =>
+        storing === "whole"
+          ? some
+              .texts()[0]!
+              .split(/[,{}[\]]/)
+              .sort()
+          : membersAt(some);
+      if (type === "string") assert.equal(nodes.texts()[0], extended);
+      else assert.deepEqual(partsAt(nodes), partsAt(inTurn));
       for (let at = 0; at < NODES; at++) assert.equal(nodes.value(at)!.expiresAtMs, deadlineMs);
     });
     await holdsAsync(t, property, { numRuns: RUNS / 4 });

@@ -42,17 +42,6 @@ test("deletions: a range of counters is returned in order, also after evictions"
   t.deepEqual(deletions.within("cccccccc", 1, 9), []);
 });
 
-test("deletions: each of a key has the companions of its latest, until that is evicted", (t) => {
-  const deletions = new RecentDeletions(2, new Context());
-  deletions.add(a1, "k");
-  deletions.add(a4, "k", [a2, a3]);
-  t.deepEqual(deletions.withCompanions(a1, "k"), [a1, a2, a3]);
-  deletions.add(a5, "other");
-  t.deepEqual([deletions.withCompanions(a4, "k"), deletions.withCompanions(a5, "other")], [[a4, a2, a3], [a5]]);
-  deletions.add(a6, "k");
-  t.deepEqual(deletions.withCompanions(a6, "k"), [a6]);
-});
-
 test("deletions: a limit of zero keeps nothing", (t) => {
   const deletions = new RecentDeletions(0, new Context());
   deletions.add(a1, "k");

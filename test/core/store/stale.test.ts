@@ -1,4 +1,4 @@
-/** A node sweeps expired values by its own copy alone. That must not undo an extension which it has missed, however long it was away. */
+/** A node hides expired values by its own copy alone. It must not undo an extension which it has missed, however long it was away. */
 import test from "ava";
 import { CommandNodes } from "../collections/command-nodes.ts";
 
@@ -24,9 +24,10 @@ for (const [what, [before, extension, value]] of Object.entries(CASES))
         await nodes.run(1 - stale, extension);
         const { context } = nodes.nodes[stale]!.node.replica.store;
         const dots = context.dotCount();
-        await nodes.wait(hours * HOUR_MS);
+        nodes.clock.advance(hours * HOUR_MS);
+        for (let ticks = 0; ticks < 3; ticks++) await nodes.wait(5_000);
         t.is(nodes.texts()[stale], undefined);
-        t.true(context.dotCount() > dots, "the sweep has removed the value");
+        t.is(context.dotCount(), dots, "the sweep waits for the absent peer");
         await nodes.send(stale, 1 - stale);
         await nodes.converge();
         t.deepEqual(nodes.texts(), [value, value]);

@@ -28,6 +28,7 @@ import {
 import { createFilled } from "../../support/filled.ts";
 import { pullToEnd } from "../../support/world.ts";
 import { compared, related } from "../../support/explained.ts";
+import { sweepAlone } from "../../support/sweep.ts";
 
 const NOW = START_MS;
 const OTHER_KEY = Buffer.from("another-cluster!");
@@ -158,7 +159,7 @@ test("a rebuild finds the expiries again", async (t) => {
   await side.storage.write([...rowsOf(side.storage, EXPIRY), ...rowsOf(side.storage, META)].map(([key]) => ({ key, value: undefined })));
   const again = await side.reopen();
   t.deepEqual(rowCounts(again.storage), { entries: 3, index: 4, expiry: 1, context: 1, several: 1, all: 12 });
-  t.is(again.store.sweep(NOW + 60_000, 10, NOW + 60_000).length, 1);
+  t.is(sweepAlone(again.store, NOW + 60_000).length, 1);
   t.deepEqual(textsOf(again.store, "l"), []);
 });
 

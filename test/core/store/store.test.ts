@@ -12,13 +12,12 @@ import type { WireEntry } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import type { LocalWrite } from "../../../lib/core/store/change.ts";
 import { checkWrite } from "../../../lib/core/store/local-write.ts";
-import { ENDED_KEYS_MAX } from "../../../lib/core/store/touches.ts";
-import { DELETED, META } from "../../../lib/core/data/layout.ts";
+import { META } from "../../../lib/core/data/layout.ts";
 import { ENTRY_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
 import { createRandom, START_MS } from "../../support/deterministic.ts";
 import { longTest } from "../../support/long.ts";
-import { inconsistencies, copyOf, dots, json, openTestStore, rowCounts, rowsOf, stateOf, textsOf } from "../../support/stores.ts";
-import { compared, everyOf, related } from "../../support/explained.ts";
+import { inconsistencies, copyOf, dots, json, openTestStore, rowCounts, stateOf, textsOf } from "../../support/stores.ts";
+import { everyOf, related } from "../../support/explained.ts";
 
 const NOW = START_MS;
 
@@ -187,9 +186,7 @@ longTest("no tombstones: 100,000 deletions leave only one range and bounded cach
     if (i % 10_000 === 9_999) await persist();
   }
   // Recent deletions of values with a TTL are recorded (touches.ts).
-  const remembered = [...rowsOf(storage, DELETED)].length;
-  t.true(...compared(remembered, "<=", ENDED_KEYS_MAX));
-  t.deepEqual(rowCounts(storage), { entries: 0, index: 0, expiry: 0, context: 1, several: 0, all: 2 + remembered });
+  t.deepEqual(rowCounts(storage), { entries: 0, index: 0, expiry: 0, context: 1, several: 0, all: 2 });
   t.deepEqual([store.context.incarnationCount, store.context.exceptionCount], [1, 0]);
   t.deepEqual([...store.context.rangesOf(store.incarnation!)], [1, 200_000]);
   t.is(store.recentDeletions.size, 500);

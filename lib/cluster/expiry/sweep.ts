@@ -1,11 +1,11 @@
 /**
- * Background work on collections: finishing deletions that a restart has interrupted, removing expired collections and what renewals
- * hide, and removing a deadline or removal marks whose members are gone.
+ * The sweep: it removes expired strings, fields and collections, what renewals hide, and a deadline or removal marks whose members are
+ * gone. It also finishes the deletions of collections that a restart has interrupted.
  *
- * An expired collection is hidden at once, but removed only on proof (removal-proof.ts). The sweep collects a batch of keys, asks the peers,
- * and removes what is proven. The rest is held: the cursors pass over it, and start again after a pause.
+ * Expired data is hidden at once, but removed only on proof (removal-proof.ts). The sweep collects a batch of keys, asks the peers, and
+ * removes what is proven. The rest is held: the cursors pass over it, and start again after a pause.
  *
- * A hub also removes the collections of other writers at their deadline, because only it can ask every spoke.
+ * A hub also removes the data of other writers at its deadline, because only it can ask every spoke. So does a node that is short of space.
  */
 import { createdMsOf, standingRenewals, termsIn } from "../../core/collections/deadline.ts";
 import { deadlineKey } from "../../core/collections/entries.ts";
@@ -14,14 +14,19 @@ import { lifetimeOf, type Lifetime } from "../../core/collections/renewals.ts";
 import { CLEARING, DUE, LEFTOVER, RENEWED } from "../../core/collections/rows.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import { CollectionWriter, pendingState, type ChangedEntry } from "../../core/collections/writer.ts";
-import type { Siblings } from "../../core/data/entry.ts";
-import { prefixEnd, type EntryKey } from "../../core/data/layout.ts";
-import { membersPrefix } from "../../core/data/reserved-keys.ts";
+import { dotOfKey, includesDot } from "../../core/data/dot.ts";
+import { dotsOf, hasEnded, type Siblings } from "../../core/data/entry.ts";
+import { dotAtEnd, EXPIRY, expiryAfter, keyOfRow, prefixEnd, type EntryKey } from "../../core/data/layout.ts";
+import { groupsIn, statementsIn } from "../../core/data/lives.ts";
+import { membersPrefix, ownerOf } from "../../core/data/reserved-keys.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Slice } from "../../core/pace.ts";
 import type { Now, StorageKey } from "../../core/ports.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import type { Row } from "../../core/rows/walk.ts";
 import type { Changed } from "../../core/store/change.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../core/store/expiry.ts";
+import { lifetimeIn } from "../../core/store/local-write.ts";
 import type { Store } from "../../core/store/store.ts";
 import { QUESTION_KEYS_MAX, type HolderTimes } from "../../core/wire/expiry-proof.ts";
 import { TIME_ERROR_MS } from "./horizons.ts";
@@ -44,15 +49,30 @@ const PAUSE_MS_PER_ROW = 4;
 
 const AWAY_MS = 30_000;
 
-export interface SweptCollections {
+const DUE_INDEXES = [DUE, RENEWED, EXPIRY] as const;
+
+/** Looking at the free space can take milliseconds. */
+const SPACE_CHECK_EVERY_MS = 1_000;
+
+export interface SweepDeps {
+  readonly store: Store;
+  readonly proof: RemovalProof;
+  readonly pingEveryMs: number;
+  readonly hasSpokes: () => boolean;
+  readonly isShortOfSpace: () => boolean;
+  /** The keys that transactions have reserved. */
+  readonly unswept: ReadonlySet<EntryKey>;
+}
+
+export interface Swept {
   readonly entries: ChangedEntry[];
-  readonly changes: (Changed & { readonly isExpiry: true })[];
+  readonly changes: (Changed & { readonly isExpiry?: true })[];
   readonly questions: Output[];
   /** The next slice has work to do. */
   hasMore: boolean;
 }
 
-/** The expired collections that wait for one node. */
+/** The expired keys and fields that wait for one node. */
 export interface HeldFor extends Pick<HolderTimes, "id" | "name" | "contactMs"> {
   readonly count: number;
 }
@@ -60,23 +80,25 @@ export interface HeldFor extends Pick<HolderTimes, "id" | "name" | "contactMs"> 
 /** One reading of the indexes from their start. At their end it goes on with the rows that become due. */
 class Pass {
   /** The first unvisited row of each index. */
-  readonly cursors = { [DUE]: DUE, [RENEWED]: RENEWED, [LEFTOVER]: LEFTOVER };
+  readonly cursors = { [EXPIRY]: EXPIRY, [DUE]: DUE, [RENEWED]: RENEWED, [LEFTOVER]: LEFTOVER };
   readonly heldFor = new Map<string, HeldFor>();
   /** Those that it has passed over, and that the next pass must read again. */
   rows = 0;
   hasHeld = false;
   hasAsked = false;
+  /** As of its start. */
+  isShortOfSpace = false;
   /** It has held a row that only a primary or a hub visits so early (core/store/expiry.ts). */
   hasHeldForeign = false;
   /** When it first reached the end, and after how many rows. */
   ended: { readonly atMs: number; readonly rows: number } | undefined;
 }
 
-export class CollectionSweep {
+export class Sweep {
   readonly #store: Store;
   readonly #proof: RemovalProof;
-  readonly #pingEveryMs: number;
-  readonly #hasSpokes: () => boolean;
+  readonly #deps: SweepDeps;
+  #space = { isShort: false, checkedMs: -Infinity };
   #pass = new Pass();
   /** When the look-ahead last started again, and how many rows it has read since. */
   #ahead = { sinceMs: -Infinity, rows: 0 };
@@ -86,18 +108,19 @@ export class CollectionSweep {
   readonly #batch = new Map<EntryKey, boolean>();
   /** The same for keys with renewals. `next`: where their removal goes on. */
   readonly #renewed = new Map<EntryKey, { readonly isForeign: boolean; next: EntryKey | undefined }>();
-  /** The keys of both, as they will be asked about. Only the last list takes more. */
+  /** The same for strings and fields, each with its row in the expiry index. */
+  readonly #values = new Map<EntryKey, { readonly isForeign: boolean; readonly row: StorageKey }>();
+  /** The keys of all three, as they will be asked about. Only the last list takes more. */
   #lists: { readonly keys: EntryKey[]; bytes: number }[] = [];
   #questionsMax = 1;
   #isAsked = false;
   #isAtEnd = true;
   #nextRoundMs = -Infinity;
 
-  constructor(store: Store, proof: RemovalProof, pingEveryMs: number, hasSpokes: () => boolean) {
-    this.#hasSpokes = hasSpokes;
-    this.#store = store;
-    this.#proof = proof;
-    this.#pingEveryMs = pingEveryMs;
+  constructor(deps: SweepDeps) {
+    this.#deps = deps;
+    this.#store = deps.store;
+    this.#proof = deps.proof;
   }
 
   get heldFor(): Iterable<HeldFor> {
@@ -105,11 +128,9 @@ export class CollectionSweep {
   }
 
   /** Removes about `limit` entries. */
-  slice(now: Now, limit: number, mayExpire: boolean, slice: Slice): SweptCollections {
-    const swept: SweptCollections = { entries: [], changes: [], questions: [], hasMore: false };
+  slice(now: Now, limit: number, mayExpire: boolean, slice: Slice): Swept {
+    const swept: Swept = { entries: [], changes: [], questions: [], hasMore: false };
     const store = this.#store;
-    if (!store.collections.isUsed) return swept;
-    // The first collection is always taken, so that expiring strings cannot starve the collections.
     const isFull = (): boolean => swept.entries.length >= limit || (swept.entries.length > 0 && slice.isOver);
     const run = (key: EntryKey, work: (writer: CollectionWriter) => void): void => {
       const writer = new CollectionWriter(store, key, now.wallMs);
@@ -118,11 +139,12 @@ export class CollectionSweep {
       slice.spend(bytes);
       swept.entries.push(...writer.entries);
     };
-    for (const { key: row } of store.reader.range(CLEARING, prefixEnd(CLEARING), limit).rows) {
+    for (const { key: row } of store.collections.isUsed ? store.reader.range(CLEARING, prefixEnd(CLEARING), limit).rows : []) {
       const key = row.slice(CLEARING.length);
       if (!isFull() && !store.collections.driven.has(key)) run(key, (writer) => writer.continueClearing());
     }
-    for (let left = limit; left > 0 && !slice.isOver && store.collections.trimOrderRows(); left--) slice.spend(0);
+    for (let left = limit; left > 0 && store.collections.isUsed && !slice.isOver && store.collections.trimOrderRows(); left--)
+      slice.spend(0);
     if (!mayExpire) {
       this.#heldFor = new Map();
       return swept;
@@ -135,6 +157,7 @@ export class CollectionSweep {
       this.#lists = [];
     }
     const { proven } = this.#proof;
+    if (!this.#removeValues(proven, now, slice, swept, isFull)) return { ...swept, hasMore: true };
     for (const [key, removal] of this.#renewed) {
       const ended = this.#endedRenewals(proven, key, now.wallMs, removal.isForeign, this.#proof.hasUnseenWrites(key));
       while (ended.length > 0 && removal.next !== undefined) {
@@ -158,12 +181,56 @@ export class CollectionSweep {
     return { ...swept, hasMore: !this.#isAtEnd };
   }
 
+  /** Returns false if some are left for the next slice. */
+  #removeValues(proven: readonly HolderTimes[], { wallMs }: Now, slice: Slice, swept: Swept, isFull: () => boolean): boolean {
+    const store = this.#store;
+    for (const [key, { isForeign, row }] of this.#values) {
+      if (isFull()) return false;
+      let held: Siblings;
+      try {
+        held = store.read(key);
+      } catch (error) {
+        // Peers and watchers must receive the removals so far. The next slice starts at this key, and throws.
+        if (error instanceof DamagedRecordError && swept.entries.length > 0) return false;
+        this.#values.delete(key);
+        throw error;
+      }
+      this.#values.delete(key);
+      slice.spend(held.reduce((sum, { value }) => sum + value.length, 0));
+      const isLeftOver = !includesDot(dotsOf(held), dotOfKey(dotAtEnd(row))) && store.reader.get(row) !== undefined;
+      if (isLeftOver) store.collections.dropRow(row);
+      const isBusy = this.#proof.hasUnseenWrites(key) || this.#deps.unswept.has(ownerOf(key));
+      const ended = this.#endedGroups(proven, held, wallMs, isForeign, isBusy);
+      if (ended.length === 0) continue;
+      const change = store.remove(key, dotsOf(ended), wallMs, held)!;
+      swept.entries.push(change.entry);
+      swept.changes.push(change);
+    }
+    return true;
+  }
+
+  /**
+   * The siblings of a string or a field that have expired, and need not stay. When space is short, they wait for no absent member: a cache
+   * beside a dead peer would otherwise fill its disk for good.
+   */
+  #endedGroups(holders: readonly HolderTimes[], held: Siblings, dueMs: number, isForeign: boolean, isBusy = false): Siblings {
+    const { floor } = this.#store;
+    return groupsIn(held).flatMap((group) => {
+      const lifetime = lifetimeIn(group);
+      if (!hasEnded(group[0]!, dueMs) || lifetime.endedMs > dueMs) return [];
+      const isCertain = lifetime.endedMs <= floor.ms || statementsIn(group).every(({ dot }) => floor.isOwn(dot));
+      return this.#holds(this.#space.isShort ? [] : holders, lifetime, isForeign, isBusy || !isCertain) ? [] : group;
+    });
+  }
+
   /** Adds due keys to the batch, and asks about it when it is full or no more are due. */
-  #collect(now: Now, limit: number, slice: Slice, swept: SweptCollections): void {
-    if (this.#isAtEnd && this.#mayStartAgain(now)) this.#startAgain(now);
+  #collect(now: Now, limit: number, slice: Slice, swept: Swept): void {
     const holders = this.#proof.holders.length;
+    if (holders > 0 && now.monotonicMs - this.#space.checkedMs >= SPACE_CHECK_EVERY_MS)
+      this.#space = { isShort: this.#deps.isShortOfSpace(), checkedMs: now.monotonicMs };
+    if (this.#isAtEnd && this.#mayStartAgain(now)) this.#startAgain(now);
     const dueMs = now.wallMs - (holders === 0 ? 0 : ASKED_AFTER_MS);
-    const size = (): number => this.#batch.size + this.#renewed.size;
+    const size = (): number => this.#batch.size + this.#renewed.size + this.#values.size;
     const isFull = (): boolean => (holders === 0 ? size() >= limit : this.#lists.length >= this.#questionsMax && !this.#hasOpenList);
     this.#isAtEnd = this.#scan(dueMs, limit, slice, isFull);
     swept.hasMore = !this.#isAtEnd && !isFull();
@@ -172,7 +239,7 @@ export class CollectionSweep {
     if (size() === 0 && (this.#pass.hasAsked || !this.#pass.hasHeld)) return this.#onEnd(now);
     swept.questions.push(...this.#proof.ask(this.#lists.length === 0 ? [[]] : this.#lists.map(({ keys }) => keys), now));
     this.#isAsked = this.#pass.hasAsked = true;
-    const everyMs = Math.max(Math.min(this.#pingEveryMs / 2, ROUND_EVERY_MS.max), holders * ROUND_EVERY_MS.perHolder);
+    const everyMs = Math.max(Math.min(this.#deps.pingEveryMs / 2, ROUND_EVERY_MS.max), holders * ROUND_EVERY_MS.perHolder);
     if (this.#isAtEnd && swept.questions.length > 0) this.#nextRoundMs = now.monotonicMs + everyMs;
   }
 
@@ -194,9 +261,10 @@ export class CollectionSweep {
     const { absent } = this.#proof;
     const dueEnd = DUE + scoreChars(dueMs + 1);
     let visited = 0;
-    const visit = (row: StorageKey): boolean => {
+    const visit = ({ key: row, value }: Row): boolean => {
       if (isFull() || (visited > 0 && slice.isOver)) return false;
       visited++;
+      if (row.startsWith(EXPIRY)) return this.#visitValue(row, keyOfRow(value), dueMs, absent, slice);
       if (row.startsWith(RENEWED)) return this.#visitRenewed(row, dueMs, absent, slice);
       const isDue = row.startsWith(DUE);
       const isForeign = isDue && row >= dueEnd;
@@ -214,21 +282,36 @@ export class CollectionSweep {
     const take = (index: keyof Pass["cursors"], end: StorageKey): boolean => {
       if (pass.cursors[index] >= end) return true;
       const { rows, more } = store.reader.range(pass.cursors[index], end, limit);
-      for (const { key } of rows) {
-        if (!visit(key)) return false;
-        pass.cursors[index] = `${key}\0`;
+      // The values may be views of the storage engine's memory, and `visit` uses the storage.
+      for (const row of rows.map(({ key, value }) => ({ key, value: Buffer.from(value) }))) {
+        if (!visit(row)) return false;
+        pass.cursors[index] = `${row.key}\0`;
       }
       return !more;
     };
-    const takeDue = (index: typeof DUE | typeof RENEWED): boolean => {
-      const end = index + scoreChars(dueMs + 1);
-      const visitAhead = ({ key }: { readonly key: StorageKey }): boolean => {
+    const takeDue = (index: (typeof DUE_INDEXES)[number]): boolean => {
+      const rowsAfter = (ms: number): StorageKey => (index === EXPIRY ? expiryAfter(ms) : index + scoreChars(ms + 1));
+      const end = rowsAfter(dueMs);
+      const visitAhead = (row: Row): boolean => {
         this.#ahead.rows++;
-        return key < end || visit(key);
+        return row.key < end || visit(row);
       };
-      return take(index, end) && store.foreignRows.take(index, index + scoreChars(dueMs + 1 + SWEEP_FOREIGN_AFTER_MS), limit, visitAhead);
+      return take(index, end) && store.foreignRows.take(index, rowsAfter(dueMs + SWEEP_FOREIGN_AFTER_MS), limit, visitAhead);
     };
-    return takeDue(DUE) && takeDue(RENEWED) && take(LEFTOVER, prefixEnd(LEFTOVER));
+    // Collections go first, so that a steady flow of expiring strings cannot starve them.
+    const areCollectionsDone = !store.collections.isUsed || (takeDue(DUE) && takeDue(RENEWED) && take(LEFTOVER, prefixEnd(LEFTOVER)));
+    return areCollectionsDone && takeDue(EXPIRY);
+  }
+
+  /** Usually a row is due and nobody is absent, so the entry is read only after the answers. */
+  #visitValue(row: StorageKey, key: EntryKey, dueMs: number, absent: readonly HolderTimes[], slice: Slice): true {
+    const isForeign = row >= expiryAfter(dueMs);
+    slice.spend(0);
+    const mayStay = absent.length > 0 || isForeign || this.#store.floor.ms < dueMs;
+    if (this.#values.has(key) || (mayStay && this.#endedGroups(absent, this.#store.read(key), dueMs, isForeign).length === 0)) return true;
+    this.#values.set(key, { isForeign, row });
+    this.#addToQuestion(key);
+    return true;
   }
 
   #visitRenewed(row: StorageKey, dueMs: number, absent: readonly HolderTimes[], slice: Slice): true {
@@ -267,7 +350,7 @@ export class CollectionSweep {
     return { beganMs: createdMsOf(terms), endedMs };
   }
 
-  /** Whether a collection must stay for now, which is recorded. `isInDoubt`: it must, whatever the holders' times are. */
+  /** Whether expired data must stay for now, which is recorded. `isInDoubt`: it must, whatever the holders' times are. */
   #holds(holders: readonly HolderTimes[], lifetime: Lifetime, isForeign: boolean, isInDoubt: boolean): boolean {
     const pass = this.#pass;
     const holder = whoMayHold(holders, lifetime);
@@ -293,30 +376,35 @@ export class CollectionSweep {
   #mayStartAgain({ monotonicMs, wallMs }: Now): boolean {
     const { hasHeld, heldFor, ended } = this.#pass;
     if (!hasHeld || ended === undefined) return true;
-    if (monotonicMs - ended.atMs < this.#pingEveryMs) return false;
+    if (monotonicMs - ended.atMs < this.#deps.pingEveryMs) return false;
     const absent = new Set(this.#proof.absent.map(({ id, name }) => id || name));
     const hasReturned = [...heldFor.keys()].some((key) => !absent.has(key));
     // What has been held since the end is usually free by now, unless its node is away.
     const away = [...heldFor.values()].reduce((sum, { count, contactMs }) => sum + (wallMs - contactMs > AWAY_MS ? count : 0), 0);
-    return hasReturned || monotonicMs - ended.atMs >= PAUSE_MS_PER_ROW * Math.max(ended.rows, away);
+    return (
+      hasReturned ||
+      (this.#space.isShort && !this.#pass.isShortOfSpace) ||
+      monotonicMs - ended.atMs >= PAUSE_MS_PER_ROW * Math.max(ended.rows, away)
+    );
   }
 
   #startAgain({ monotonicMs }: Now): void {
-    // A repair or a slow push brings a hub collections that have expired already, behind its cursor.
-    const hasPaused = monotonicMs - this.#ahead.sinceMs >= Math.max(this.#pingEveryMs / 2, PAUSE_MS_PER_ROW * this.#ahead.rows);
-    if (this.#pass.hasHeldForeign || (hasPaused && this.#hasSpokes())) {
-      for (const index of [DUE, RENEWED]) this.#store.foreignRows.restart(index);
+    // A repair or a slow push brings a hub keys that have expired already, behind its cursor.
+    const hasPaused = monotonicMs - this.#ahead.sinceMs >= Math.max(this.#deps.pingEveryMs / 2, PAUSE_MS_PER_ROW * this.#ahead.rows);
+    if (this.#pass.hasHeldForeign || (hasPaused && (this.#deps.hasSpokes() || this.#space.isShort))) {
+      for (const index of DUE_INDEXES) this.#store.foreignRows.restart(index);
       this.#ahead = { sinceMs: monotonicMs, rows: 0 };
     }
     this.#proof.askSilentAgain();
     this.#pass = new Pass();
+    this.#pass.isShortOfSpace = this.#space.isShort;
   }
 }
 
 /** Adds up the copies of a node. */
-export function heldIn(copies: Iterable<{ readonly collectionSweep: CollectionSweep }>): HeldFor[] {
+export function heldIn(copies: Iterable<{ readonly expiry: Sweep }>): HeldFor[] {
   const total = new Map<string, HeldFor>();
-  for (const { collectionSweep } of copies) for (const held of collectionSweep.heldFor) addTo(total, held, held.count);
+  for (const { expiry } of copies) for (const held of expiry.heldFor) addTo(total, held, held.count);
   return [...total.values()];
 }
 

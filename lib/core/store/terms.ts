@@ -1,0 +1,53 @@
+/** The writes that add a term to a key (lib/core/data/lives.ts). */
+import { includesDot, sameDot } from "../data/dot.ts";
+import { byTime, dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
+import type { EntryKey } from "../data/layout.ts";
+import { groupsIn, isTerm, mergingOf, statedMsOf, termFor, withoutTerms } from "../data/lives.ts";
+import { isMemberKey } from "../data/reserved-keys.ts";
+import { asMergeable } from "../policy/policy.ts";
+import { plainNumberIn } from "../policy/stored.ts";
+import type { Change, LocalWrite } from "./change.ts";
+import { byOriginal } from "./copies.ts";
+import type { Store } from "./store.ts";
+
+/**
+ * Gives these groups of siblings a new deadline, in place of their terms. That resolves no conflict, and does not change which value is
+ * shown. `before`: all siblings of the key, if the caller has read them.
+ */
+export function setDeadline(store: Store, key: EntryKey, groups: Siblings, expiresAtMs: number, nowMs: number, before?: Siblings): Change {
+  const values = withoutTerms(groups);
+  if (!store.level.isCurrent) return copyWithDeadline(store, key, values, expiresAtMs, nowMs);
+  const { contentType, value } = termFor(values);
+  return store.put(key, { contentType, value, expiresAtMs, observed: dotsOf(groups.filter(isTerm)), isStored: true }, nowMs, before);
+}
+
+/** 0.13.0 would serve a term as a value. A number whose new dot would make it count twice is converted to the format of its merge policy. */
+function copyWithDeadline(store: Store, key: EntryKey, values: Siblings, expiresAtMs: number, nowMs: number): Change {
+  const changes = byOriginal(values.toSorted(byTime)).map((copies) => {
+    const { contentType, value } = isMemberKey(key) ? copies[0]! : asMergeable(store.policies.of(key), copies[0]!);
+    return store.put(key, { contentType, value, expiresAtMs, observed: dotsOf(copies), isStored: true, copies }, nowMs);
+  });
+  return changes.reduce(inOneChange);
+}
+
+/** A client's write. A concurrent increment may have copied a TTL that this write removes, so a number or a merged value gets a PERSIST. */
+export function putValue(store: Store, key: EntryKey, write: LocalWrite, nowMs: number, before?: Siblings): Change {
+  const change = store.put(key, write, nowMs, before);
+  const isReplacedTtl = (old: Sibling): boolean =>
+    (isTerm(old) ? statedMsOf(old) === 0 : old.expiresAtMs > nowMs) && includesDot(change.entry.gone, old.dot);
+  if (write.expiresAtMs !== 0 || !change.before.some(isReplacedTtl) || !store.level.isCurrent || store.history !== undefined) return change;
+  const written = change.after.find(({ dot }) => sameDot(dot, change.dot))!;
+  if (statedMsOf(written) !== 0 || (mergingOf(written) ?? plainNumberIn(written)) === undefined) return change;
+  return { ...inOneChange(change, setDeadline(store, key, [written], 0, nowMs, change.after)), dot: change.dot };
+}
+
+function inOneChange(first: Change, second: Change): Change {
+  return { ...second, before: first.before, entry: { ...second.entry, gone: [...first.entry.gone, ...second.entry.gone] } };
+}
+
+/** The sibling with this dot, and the terms of its group. */
+export function withItsTerms(siblings: Siblings, { dot }: Pick<Sibling, "dot">): Siblings {
+  const isIt = (sibling: Sibling): boolean => sameDot(sibling.dot, dot);
+  const group = groupsIn(siblings).find((some) => some.some(isIt)) ?? [];
+  return siblings.filter((sibling) => isIt(sibling) || (isTerm(sibling) && group.includes(sibling)));
+}
