@@ -199,8 +199,10 @@ export class Sweep {
       slice.spend(held.reduce((sum, { value }) => sum + value.length, 0));
       const isLeftOver = !includesDot(dotsOf(held), dotOfKey(dotAtEnd(row))) && store.reader.get(row) !== undefined;
       if (isLeftOver) store.collections.dropRow(row);
-      const isBusy = this.#proof.hasUnseenWrites(key) || this.#deps.unswept.has(ownerOf(key));
-      const ended = this.#endedGroups(proven, held, wallMs, isForeign, isBusy);
+      // A reservation is brief, so the next pass need not pause for it.
+      const isReserved = this.#deps.unswept.has(ownerOf(key));
+      this.#pass.hasHeldForeign ||= isReserved && isForeign;
+      const ended = isReserved ? [] : this.#endedGroups(proven, held, wallMs, isForeign, this.#proof.hasUnseenWrites(key));
       if (ended.length === 0) continue;
       const change = store.remove(key, dotsOf(ended), wallMs, held)!;
       swept.entries.push(change.entry);
