@@ -79,7 +79,7 @@ for (const hubReboots of [false, true])
       await shop.start({ wrap: clock.wrap });
       await leap(11 * 60_000);
       await put(shop, "own", 1);
-      await waitFor("the shop to free its own value", async () => (await shop.status())?.keys === 300, { nodes });
+      await waitFor("the shop to hide all values", async () => (await shop.status())?.keys === 0, { nodes });
       if (hubReboots) {
         await hub.end("SIGTERM");
         await simulateReboot(hub);

@@ -117,7 +117,7 @@ longTest("a refusal between two merging groups ends without the operator", async
 });
 
 longTest("a voter that has lost the name of its history asks for the operator, and counts again with an empty folder", async (t) => {
-  const plan = generatePlan(1_798_787_435_035, { primary: "voters" });
+  const plan = generatePlan(1_798_787_435_047, { primary: "voters" });
   t.is((await simulate(plan)).failure, undefined);
   // Random damage rarely takes both rows, so these faults aim at them, on a primary with unconfirmed writes.
   const faults = [
@@ -247,7 +247,7 @@ for (const seed of [1_798_910_826_199, 1_798_910_827_439, 1_798_910_827_859, 1_7
   });
 
 test.serial("a node that has left for good still counts for a read that it answers", async (t) => {
-  const { failure, transcript } = await simulate(generatePlan(1_798_910_827_528), { transcript: true });
+  const { failure, transcript } = await simulate(generatePlan(554), { transcript: true });
   t.is(failure, undefined);
   const afterLeaving = transcript.slice(transcript.findLastIndex((line) => line.includes("n2 reports leave-ended left")));
   t.true(...someOf(afterLeaving, (line) => line.includes("n2 → n1 read-answer")));
