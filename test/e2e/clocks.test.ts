@@ -80,6 +80,8 @@ for (const hubReboots of [false, true])
       await leap(11 * 60_000);
       await put(shop, "own", 1);
       await waitFor("the shop to hide all values", async () => (await shop.status())?.keys === 0, { nodes });
+      const isFreed = async () => /^concord_values 300$/m.test(await (await fetch(`${shop.url}/metrics`)).text());
+      await waitFor("the shop to free its own value", isFreed, { nodes });
       if (hubReboots) {
         await hub.end("SIGTERM");
         await simulateReboot(hub);
