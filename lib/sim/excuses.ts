@@ -10,6 +10,9 @@ export const EXCUSES = {
   "copy-lost": "A disk that loses a write stops being a copy of it, also if a quorum, a new node or `may-stop` has counted on it.",
   "copy-moved": "While a ring moves a partition, quorums and the order of writes may not hold for it.",
 
+  // Counters
+  "no-zero": "So does `DEL n` beside `INCR n`, on a full disk or before the upgrade from 0.13.0 is complete.",
+
   // Time
   "time-guessed": "A TTL or a lock can end early or late if it runs while a node guesses the time, as after a reboot.",
   "clocks-agree": "So it can if the clocks agree on another time, and the cluster follows them.",

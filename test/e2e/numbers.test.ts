@@ -73,3 +73,27 @@ test.serial("an extension survives a cut that outlasts the old deadline, for eve
   );
   t.deepEqual([await a.mget("string", "counter"), await a.hgetall("hash"), await a.smembers("set")], [["s", "100"], { f: "v" }, ["m"]]);
 });
+
+test.serial("a job that collects a counter with GETDEL gets each increment of two nodes once", async (t) => {
+  const { cluster, nodes, redis, expect } = await startPair(t);
+  const [a, b] = redis;
+  await a.set("probe", 1);
+  await expect("the cluster level, at which EXPIRE adds a term", async (client) => {
+    await client.expire("probe", 600);
+    return /^concord_values [2-9]/m.test(await (await fetch(`${nodes[0]!.url}/metrics`)).text());
+  });
+  let collected = 0;
+  for (let round = 0; round < 500; round++) {
+    const [taken] = await Promise.all([round % 5 === 0 ? a.getdel("views") : null, a.incr("views"), b.incr("views")]);
+    collected += Number(taken);
+  }
+  await sameHash(nodes);
+  t.is(collected + Number(await a.getdel("views")), 1_000);
+
+  await a.incrby("cut", 100);
+  await sameHash(nodes);
+  cluster.cut();
+  await Promise.all([a.del("cut"), b.incr("cut")]);
+  cluster.heal();
+  await expect("only the concurrent increment", async (client) => (await client.get("cut")) === "1");
+});

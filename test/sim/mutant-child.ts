@@ -5,6 +5,7 @@ import { simulate } from "../../lib/sim/simulate.ts";
 import { DELIVERY_LAW } from "../api/delivery/law.ts";
 import { EXPIRY_LAWS } from "../cluster/expiry/laws.ts";
 import { TERM_LAWS } from "../cluster/expiry/term-laws.ts";
+import { ZERO_LAWS } from "../cluster/expiry/zero-laws.ts";
 import { CONFLICT_LAWS } from "../cluster/kv/conflict-laws.ts";
 import { play } from "../cluster/primary/scenario.ts";
 import { LAWS } from "../core/collections/schedule-laws.ts";
@@ -24,7 +25,7 @@ export interface TrialResult {
   readonly detail?: string | undefined;
 }
 
-const NAMED_LAWS = { delivery: [DELIVERY_LAW], conflicts: CONFLICT_LAWS, expiry: EXPIRY_LAWS, terms: TERM_LAWS };
+const NAMED_LAWS = { delivery: [DELIVERY_LAW], conflicts: CONFLICT_LAWS, expiry: EXPIRY_LAWS, terms: TERM_LAWS, zeros: ZERO_LAWS };
 
 // A crash ends the search, but does not count as catching the bug (mutant-verdict.ts).
 process.on("unhandledRejection", (error) => report({ check: CRASHED, detail: String(error) }));

@@ -11,9 +11,36 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
   {
     name: "terms: a write that keeps the TTL begins a life of its own",
     file: "lib/core/store/local-write.ts",
-    find: "if (continued.length === 0 || !hasLives) return written;",
-    replace: "if (continued.length >= 0) return written;",
+    find: "return continued.length === 0 || !hasLives ?",
+    replace: "return continued.length >= 0 ?",
     laws: "terms",
+  },
+  {
+    name: "zeros: an increment ignores the zero that it replaces",
+    file: "lib/core/store/local-write.ts",
+    find: "increment(held.length > 0 ? held : before.filter(isZero),",
+    replace: "increment(held,",
+  },
+  {
+    name: "zeros: an EXPIRE replaces a zero",
+    file: "lib/core/store/terms.ts",
+    find: "(one) => isTerm(one) && !isZero(one)",
+    replace: "(one) => isTerm(one)",
+    laws: "zeros",
+  },
+  {
+    name: "zeros: a second deletion removes the zero",
+    file: "lib/core/store/terms.ts",
+    find: "(dot) => !isKept(dot)",
+    replace: "(dot) => !isKept(dot) || true",
+    laws: "zeros",
+  },
+  {
+    name: "zeros: a share is cancelled although a SET has subtracted it",
+    file: "lib/core/policy/counter.ts",
+    find: "set.includes(one) || !isSubtracted(share)",
+    replace: "set.includes(one) || !isSubtracted(share) || true",
+    laws: "zeros",
   },
   {
     name: "terms: the earliest of concurrent deadlines wins",

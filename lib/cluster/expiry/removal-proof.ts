@@ -47,15 +47,15 @@ interface Round {
   readonly deadlineMs: number;
   /** What the answers say about each node, by id. */
   readonly told: Map<string, HolderTimes>;
-  /** The keys of which a peer has unseen writes. */
-  readonly unseen: Set<EntryKey>;
+  /** The keys of which a peer holds other writes than this node. The value says whether some are new here. */
+  readonly differing: Map<EntryKey, boolean>;
 }
 
 export class RemovalProof {
   readonly #deps: RemovalProofDeps;
   /** The ids of the peers that are up, and have failed to answer. */
   readonly #silent = new Set<string>();
-  #round: Round = { pending: new Map(), deadlineMs: 0, told: new Map(), unseen: new Set() };
+  #round: Round = { pending: new Map(), deadlineMs: 0, told: new Map(), differing: new Map() };
 
   constructor(deps: RemovalProofDeps) {
     this.#deps = deps;
@@ -92,7 +92,11 @@ export class RemovalProof {
   }
 
   hasUnseenWrites(key: EntryKey): boolean {
-    return this.#round.unseen.has(key);
+    return this.#round.differing.get(key) === true;
+  }
+
+  differs(key: EntryKey): boolean {
+    return this.#round.differing.has(key);
   }
 
   /** Whether the last round has ended so early that one of twice the size would end in time too. */
@@ -107,7 +111,7 @@ export class RemovalProof {
     const pending = new Map(
       asked.map((holder): [string, Asked] => [holder.member!.address, { ...holder, unanswered: new Set(), answers: [] }]),
     );
-    this.#round = { pending, deadlineMs: monotonicMs + timeoutMs, told: new Map(), unseen: new Set() };
+    this.#round = { pending, deadlineMs: monotonicMs + timeoutMs, told: new Map(), differing: new Map() };
     const outputs: Output[] = [];
     for (const keys of asked.length === 0 ? [] : lists) {
       const extras = { removalQuestion: new Map(keys.map((key) => [key, hashOf(store, key)])) };
@@ -166,11 +170,12 @@ export class RemovalProof {
   }
 
   #record(from: string, { id, name, answers }: Asked, { wallMs }: Now): void {
-    const { pending, told, unseen } = this.#round;
+    const { pending, told, differing } = this.#round;
     const { context } = this.#deps.store;
     pending.delete(from);
-    for (const [key, vector] of answers.flatMap(({ differing }) => [...differing]))
-      if (vector.length === 0 || vector.some(({ incarnation, counter }) => context.contiguous(incarnation) < counter)) unseen.add(key);
+    const isNew = ({ incarnation, counter }: Dot): boolean => context.contiguous(incarnation) < counter;
+    for (const [key, vector] of answers.flatMap((answer) => [...answer.differing]))
+      differing.set(key, this.hasUnseenWrites(key) || vector.length === 0 || vector.some(isNew));
     const sender = { id, name, contactMs: wallMs, horizonMs: Math.min(wallMs, ...answers.map(({ atMs }) => atMs)) - TIME_ERROR_MS };
     const horizonsOf = (other: string) => answers.map(({ holders }) => holders.find((one) => one.id === other)?.horizonMs ?? 0);
     const others = answers.flatMap(({ holders }) => holders.map((one) => ({ ...one, horizonMs: Math.min(...horizonsOf(one.id)) })));

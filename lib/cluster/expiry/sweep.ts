@@ -17,7 +17,7 @@ import { CollectionWriter, pendingState, type ChangedEntry } from "../../core/co
 import { dotOfKey, includesDot } from "../../core/data/dot.ts";
 import { dotsOf, hasEnded, type Siblings } from "../../core/data/entry.ts";
 import { dotAtEnd, EXPIRY, expiryAfter, keyOfRow, prefixEnd, type EntryKey } from "../../core/data/layout.ts";
-import { groupsIn, statementsIn } from "../../core/data/lives.ts";
+import { groupsIn, isZero, statementsIn } from "../../core/data/lives.ts";
 import { membersPrefix, ownerOf } from "../../core/data/reserved-keys.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Slice } from "../../core/pace.ts";
@@ -202,7 +202,9 @@ export class Sweep {
       // A reservation is brief, so the next pass need not pause for it.
       const isReserved = this.#deps.unswept.has(ownerOf(key));
       this.#pass.hasHeldForeign ||= isReserved && isForeign;
-      const ended = isReserved ? [] : this.#endedGroups(proven, held, wallMs, isForeign, this.#proof.hasUnseenWrites(key));
+      // A peer that lacks a zero may yet increment the deleted counter.
+      const isBusy = held.some(isZero) ? this.#proof.differs(key) : this.#proof.hasUnseenWrites(key);
+      const ended = isReserved ? [] : this.#endedGroups(proven, held, wallMs, isForeign, isBusy);
       if (ended.length === 0) continue;
       const change = store.remove(key, dotsOf(ended), wallMs, held)!;
       swept.entries.push(change.entry);

@@ -12,6 +12,7 @@ import { contentHash, type DigestKey } from "../data/digest.ts";
 import { formatIncarnation } from "../data/dot.ts";
 import type { Sibling, Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
+import { isZero } from "../data/lives.ts";
 import { BASE_SHARES } from "./counter.ts";
 import { CONTENT_TYPE_PREFIX } from "./names.ts";
 import { COUNTER_TYPE, textOf } from "./stored.ts";
@@ -52,7 +53,7 @@ export class CounterDeltas {
     const siblings = siblingsIn(record);
     if (siblings.every(({ contentType }) => contentType !== DELTA_TYPE)) return record;
     if (siblings.length > SIBLINGS_MAX) return undefined;
-    const counters = readHeld().filter(({ contentType }) => contentType === COUNTER_TYPE);
+    const counters = readHeld().filter((held) => held.contentType === COUNTER_TYPE || isZero(held));
     const omitted = counters.slice(0, SIBLINGS_MAX).map((held) => sharesIn(held).filter((share) => !this.#isListed(share)));
     const restored = siblings.map((sibling): Sibling | undefined => {
       if (sibling.contentType !== DELTA_TYPE) return sibling;
@@ -71,7 +72,7 @@ export class CounterDeltas {
 
 /** Each share as its text, `"<name>":[<counter>,<sum>]`. */
 function sharesIn(sibling: Sibling): string[] {
-  return textOf(sibling).match(/"[0-9a-f:]{16,27}":\[[-0-9.,]{1,80}\]/g) ?? [];
+  return textOf(sibling).match(/"[0-9a-f:]{16,27}-?":\[[-0-9.,]{1,80}\]/g) ?? [];
 }
 
 /** Rules out nearly all records without decoding them. */

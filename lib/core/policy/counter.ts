@@ -5,6 +5,9 @@
  * The base is a last-writer-wins register. Setting the counter stores the new value minus the shares seen so far, so after any merge the
  * counter shows the latest value that was set plus the increments which that write had not seen.
  *
+ * A deletion cancels each share in the version that it has seen. The cancellations merge like shares, so a concurrent increment adds only
+ * itself, however many nodes have deleted the counter.
+ *
  * The stored format is a flat list of named shares. Everything else is encoded as shares too, so that they add up to the total.
  */
 import { formatDot, formatIncarnation, type Dot } from "../data/dot.ts";
@@ -39,7 +42,9 @@ interface Base {
 
 export interface Counter {
   readonly shares: Shares;
-  /** The sum of the shares. */
+  /** The negatives of the shares that were deleted, each with a minus sign after its name. */
+  readonly cancelled: Shares;
+  /** The sum of both lists. */
   readonly counted: Decimal;
   readonly base: Base | undefined;
   /**
@@ -49,19 +54,29 @@ export interface Counter {
   readonly origins: Shares;
 }
 
-export const EMPTY_COUNTER: Counter = { shares: [], counted: ZERO, base: undefined, origins: [] };
+export const EMPTY_COUNTER: Counter = { shares: [], cancelled: [], counted: ZERO, base: undefined, origins: [] };
 
 export function joinCounters(counters: readonly Counter[]): Counter {
   if (counters.length === 1) return counters[0]!;
   const bases = counters.flatMap(({ base }) => base ?? []);
   const latest = bases.toSorted(compareBases).at(-1);
   const shares = joinShares(counters.map((counter) => counter.shares));
+  // A base that was set has subtracted the shares that it saw, so a concurrent deletion must not cancel them again.
+  const set = counters.filter((one) => isSet(one) && compareBases(one.base!, latest!) === 0);
+  const isSubtracted = ({ name }: Share): boolean => set.some((one) => one.shares.some((share) => share.name + CANCELLED === name));
+  const cancelled = joinShares(counters.map((one) => one.cancelled.filter((share) => set.includes(one) || !isSubtracted(share))));
   return {
     shares,
-    counted: sumOf(shares),
+    cancelled,
+    counted: addDecimals(sumOf(shares), sumOf(cancelled)),
     base: latest && { ...latest, generation: Math.max(...bases.map(({ generation }) => generation)) },
     origins: joinShares(counters.map(({ origins }) => origins)),
   };
+}
+
+/** Whether the base comes from `setCounter`, and not from a plain number or a deletion. */
+function isSet({ base, origins }: Counter): boolean {
+  return base !== undefined && origins.some(({ sum }) => sum.units === base.order);
 }
 
 function joinShares(lists: readonly Shares[]): Shares {
@@ -115,6 +130,21 @@ export function setCounter(counter: Counter, dot: Dot, stamp: Stamp, value: Deci
   return { ...counter, base, origins: withShare(counter.origins, origin) };
 }
 
+/** What a deletion of these counters leaves. Its base outranks only the deleted one, so that a concurrent write of a number stays. */
+export function zeroOf(counters: readonly Counter[]): Counter {
+  const joined = joinCounters(counters);
+  const { shares, base, origins } = joined;
+  const cancelled = shares.map(({ name, counter, sum }) => shareOf(name + CANCELLED, counter, negative(sum)));
+  const isEmpty = base === undefined || (base.offset.units === 0n && !isSet(joined));
+  return { shares, cancelled, counted: ZERO, base: isEmpty ? base : { ...base, offset: ZERO, order: base.order + 1n }, origins };
+}
+
+/** A number that was set concurrently with the deletion outlives it whole. */
+export function withZero(counter: Counter, zero: Counter): Counter {
+  const isSeen = ({ name, counter: at }: Share): boolean => zero.origins.some((origin) => origin.name === name && origin.counter >= at);
+  return counter.origins.every(isSeen) ? joinCounters([counter, zero]) : counter;
+}
+
 /** The new base outranks the one that it replaces, whatever the clocks say. */
 function baseAfter(counter: Counter, stamp: Stamp, value: Decimal): Base {
   const { order = 0n, generation = 0 } = counter.base ?? {};
@@ -158,6 +188,8 @@ export function writesIn({ shares, origins }: Counter): string[] {
 /** Above any dot's counter, so the name of a share never equals that of an origin. */
 const SHARE_NAMES_FROM = 5_000_000_000;
 
+const CANCELLED = "-";
+
 const GENERATION_MAX = 9_999_999_999;
 
 /** The base is stored as two shares with one generation. */
@@ -166,8 +198,8 @@ const BALANCE = "0000000000000001";
 export const BASE_SHARES = [ORDER, BALANCE];
 
 /** `{"shares":{"<name>":[<counter>,<sum>],…}}`. The sums add up to the counter's value. */
-export function encodeCounter({ shares, base, origins }: Counter): string {
-  const others = [...origins];
+export function encodeCounter({ shares, cancelled, base, origins }: Counter): string {
+  const others = [...origins, ...cancelled];
   const rest = base && subtract(base.offset, sumOf(origins));
   if (base !== undefined && rest !== undefined && (base.order > 0n || rest.units !== 0n)) {
     const order = { units: base.order, places: 0 };
@@ -181,20 +213,21 @@ export function encodeCounter({ shares, base, origins }: Counter): string {
 export function decodeCounter(text: string): Counter | undefined {
   const all = decodeShares(text);
   if (all === undefined) return undefined;
-  const [shares, origins, register]: [Share[], Share[], Share[]] = [[], [], []];
+  const [shares, cancelled, origins, register]: [Share[], Share[], Share[], Share[]] = [[], [], [], []];
   for (const share of all) {
     const { name } = share;
     const isOrigin = name.length > 16 && Number(name.slice(17)) < SHARE_NAMES_FROM;
-    (BASE_SHARES.includes(name) ? register : isOrigin ? origins : shares).push(share);
+    (BASE_SHARES.includes(name) ? register : isOrigin ? origins : name.endsWith(CANCELLED) ? cancelled : shares).push(share);
   }
   const { counter: generation = 1, sum: order = ZERO } = register.find(({ name }) => name === ORDER) ?? {};
   const base = { offset: addDecimals(sumOf(register), sumOf(origins)), order: order.units, generation };
-  return { shares, counted: sumOf(shares), base: shares.length === all.length ? undefined : base, origins };
+  const counted = addDecimals(sumOf(shares), sumOf(cancelled));
+  return { shares, cancelled, counted, base: register.length + origins.length === 0 ? undefined : base, origins };
 }
 
 const START = '{"shares":{';
 const END = "}}";
-const SHARE = /("([0-9a-f]{16}(?::[1-9][0-9]{0,9})?)":\[([1-9][0-9]{0,9}),([^\]]+)\])(?:,(?=")|$)/y;
+const SHARE = /("([0-9a-f]{16}(?::[1-9][0-9]{0,9})?-?)":\[([1-9][0-9]{0,9}),([^\]]+)\])(?:,(?=")|$)/y;
 
 /** Every release writes this form without white space. */
 function decodeShares(json: string): Shares | undefined {

@@ -11,7 +11,7 @@
 import { dotKey } from "../data/dot.ts";
 import type { Sibling } from "../data/entry.ts";
 import { expiryAt } from "../data/layout.ts";
-import { isTerm } from "../data/lives.ts";
+import { isTerm, isZero } from "../data/lives.ts";
 import type { StorageKey, StoragePage, StorageReader } from "../ports.ts";
 import { valueAt } from "../rows/walk.ts";
 
@@ -30,7 +30,7 @@ export function hasExpiryRow(sibling: Sibling): boolean {
 export function sweepAt(sibling: Sibling, ownName: string): StorageKey {
   const expirySetBy = sibling.statedBy ?? sibling.touched?.by ?? sibling.writer;
   // A term can lose its values at any time, and its row would then lie behind the `IndexCursor` of a primary.
-  const delayMs = expirySetBy === ownName || sibling.isOrphan === true ? 0 : SWEEP_FOREIGN_AFTER_MS;
+  const delayMs = expirySetBy === ownName || (sibling.isOrphan === true && !isZero(sibling)) ? 0 : SWEEP_FOREIGN_AFTER_MS;
   return expiryAt(sibling.expiresAtMs + delayMs, dotKey(sibling.dot.incarnation, sibling.dot.counter));
 }
 

@@ -1,11 +1,12 @@
 /** The writes that add a term to a key (lib/core/data/lives.ts). */
-import { includesDot, sameDot } from "../data/dot.ts";
-import { byTime, dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
+import { includesDot, sameDot, type Dot } from "../data/dot.ts";
+import { byTime, dotsOf, hasEnded, type Sibling, type Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
-import { groupsIn, isTerm, mergingOf, statedMsOf, termFor, withoutTerms } from "../data/lives.ts";
+import { groupsIn, isCounter, isTerm, isZero, mergingOf, statedMsOf, termFor, withoutTerms } from "../data/lives.ts";
 import { isMemberKey } from "../data/reserved-keys.ts";
 import { asMergeable } from "../policy/policy.ts";
-import { plainNumberIn } from "../policy/stored.ts";
+import { plainNumberIn, zeroAfter } from "../policy/stored.ts";
+import { hasDiskSpace } from "../rows/disk-space.ts";
 import type { Change, LocalWrite } from "./change.ts";
 import { byOriginal } from "./copies.ts";
 import type { Store } from "./store.ts";
@@ -18,7 +19,8 @@ export function setDeadline(store: Store, key: EntryKey, groups: Siblings, expir
   const values = withoutTerms(groups);
   if (!store.level.isCurrent) return copyWithDeadline(store, key, values, expiresAtMs, nowMs);
   const { contentType, value } = termFor(values);
-  return store.put(key, { contentType, value, expiresAtMs, observed: dotsOf(groups.filter(isTerm)), isStored: true }, nowMs, before);
+  const observed = dotsOf(groups.filter((one) => isTerm(one) && !isZero(one)));
+  return store.put(key, { contentType, value, expiresAtMs, observed, isStored: true }, nowMs, before);
 }
 
 /** 0.13.0 would serve a term as a value. A number whose new dot would make it count twice is converted to the format of its merge policy. */
@@ -34,11 +36,29 @@ function copyWithDeadline(store: Store, key: EntryKey, values: Siblings, expires
 export function putValue(store: Store, key: EntryKey, write: LocalWrite, nowMs: number, before?: Siblings): Change {
   const change = store.put(key, write, nowMs, before);
   const isReplacedTtl = (old: Sibling): boolean =>
-    (isTerm(old) ? statedMsOf(old) === 0 : old.expiresAtMs > nowMs) && includesDot(change.entry.gone, old.dot);
+    (isTerm(old) ? statedMsOf(old) === 0 && !isZero(old) : old.expiresAtMs > nowMs) && includesDot(change.entry.gone, old.dot);
   if (write.expiresAtMs !== 0 || !change.before.some(isReplacedTtl) || !store.level.isCurrent || store.history !== undefined) return change;
   const written = change.after.find(({ dot }) => sameDot(dot, change.dot))!;
   if (statedMsOf(written) !== 0 || (mergingOf(written) ?? plainNumberIn(written)) === undefined) return change;
   return { ...inOneChange(change, setDeadline(store, key, [written], 0, nowMs, change.after)), dot: change.dot };
+}
+
+/** A client's deletion. A concurrent increment repeats all of a counter's shares, so the deletion leaves a zero that cancels them. */
+export function deleteValue(store: Store, key: EntryKey, observed: readonly Dot[] | undefined, nowMs: number): Change | undefined {
+  const before = store.read(key);
+  const zeros = before.filter(isZero);
+  const isKept = (dot: Dot): boolean => includesDot(dotsOf(zeros), dot);
+  const named =
+    zeros.length === 0 ? observed : (observed ?? [...dotsOf(before), ...store.quarantine.lostDots(key)]).filter((dot) => !isKept(dot));
+  const change = store.remove(key, named, nowMs, before);
+  if (change === undefined || !store.level.isCurrent || store.history !== undefined) return change;
+  const deleted = before.filter((one) => isCounter(one) && !hasEnded(one, nowMs) && includesDot(change.entry.gone, one.dot));
+  if (deleted.length === 0) return change;
+  const { contentType, value } = zeroAfter([...deleted, ...zeros], store.stamps.latest);
+  // A deletion must free space on a full disk.
+  if (!hasDiskSpace(store.reader, value.length)) return change;
+  const zero = { contentType, value, expiresAtMs: 0, observed: dotsOf(zeros), isStored: true };
+  return { ...inOneChange(change, store.put(key, zero, nowMs, change.after)), dot: change.dot };
 }
 
 function inOneChange(first: Change, second: Change): Change {

@@ -5,6 +5,7 @@
  *   an object   the same, for a property that is incremented
  *   a set       every acknowledged element is present (simulated clients never remove elements)
  *   a reset     the counter shows a value that was set and not overwritten, plus the increments which that write had not seen
+ *   a deletion  the counter shows the increments that no deletion had seen
  *   a TTL       no increment removes a counter's TTL
  *
  * The summing of shares is deliberately implemented again here, independently of the code under test. A key may lack additions only if a
@@ -12,7 +13,7 @@
  */
 import type { Dot } from "../../core/data/dot.ts";
 import type { Sibling } from "../../core/data/entry.ts";
-import { isTerm } from "../../core/data/lives.ts";
+import { isTerm, isZero } from "../../core/data/lives.ts";
 import { Policies, type PartsPolicy } from "../../core/policy/names.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
 import type { Coverage } from "../coverage.ts";
@@ -41,6 +42,9 @@ const COUNTED = "n";
 
 /** A counter that is both set and incremented. */
 export const RESET_COUNTER = "count/reset";
+
+/** Replaces it in some seeds: a counter that is both deleted and incremented. */
+export const COLLECTED_COUNTER = "count/collected";
 
 /** A counter that is given a TTL while it is incremented. */
 export const LIMITED_COUNTER = "count/limited";
@@ -83,10 +87,13 @@ export class Merging {
   readonly #seen = new Map<string, Seen>();
   /** The operations on the reset counter, with their resulting writes. */
   readonly #counting: { readonly isReset: boolean; readonly amount: number; readonly records: readonly WriteRecord[] }[] = [];
+  /** The same for the collected counter. A deletion has no amount. */
+  readonly #collecting: { readonly amount: number; readonly records: readonly WriteRecord[] }[] = [];
 
   /** What an operation does to a number; undefined if nothing. `records` is filled when the node executes the operation. */
   count({ key, kind }: PlannedPart, id: number, records: readonly WriteRecord[]): Partial<KvOperation> | undefined {
     const isReset = key === RESET_COUNTER && kind === "put";
+    if (key === COLLECTED_COUNTER) this.#collecting.push({ amount: kind === "delete" ? 0 : 1 + (id % 7), records });
     if (key === RESET_COUNTER) this.#counting.push({ isReset, amount: isReset ? 1_000 * id : 1 + (id % 7), records });
     if (isReset) return { value: Buffer.from(String(1_000 * id)) };
     return kind === "increment" ? this.#attempt(key, id) : undefined;
@@ -135,7 +142,26 @@ export class Merging {
     }
     if (judges(world, "miscounted", RESET_COUNTER, this.#counting.length))
       for (const text of textsOf(RESET_COUNTER)) this.#checkReset(world, Number(text ?? 0));
+    if (judges(world, "miscounted", COLLECTED_COUNTER, this.#collecting.length))
+      for (const text of textsOf(COLLECTED_COUNTER)) this.#checkCollected(world, Number(text ?? 0));
     checkLimited(world, siblingsOf(LIMITED_COUNTER));
+  }
+
+  #checkCollected(world: WorldView, total: number): void {
+    const { ledger, shares } = world;
+    const done = this.#collecting.flatMap(({ amount, records }) =>
+      records.filter(({ state }) => state === "durable").map((record) => ({ amount, record })),
+    );
+    const deletions = done.filter(({ amount, record }) => amount === 0 && record.observed.length > 0).map(({ record }) => record);
+    const deleted = new Set(deletions.flatMap((record) => [...pastOf(ledger, record)]));
+    const kept = done.reduce((sum, { amount, record }) => sum + (deleted.has(record) ? 0 : amount), 0);
+    const leftNoZero = ({ dot, isInHistory }: WriteRecord): boolean => {
+      const next = ledger.find({ ...dot, counter: dot.counter + 1 })?.sibling;
+      return !isInHistory && (next === undefined || !isZero(next));
+    };
+    const isExact = deletions.length === 0 || shares.judges("count-returned", deletions.some(leftNoZero) ? "no-zero" : undefined);
+    if (total < kept || (total > kept && isExact))
+      world.fail(total < kept ? "miscounted" : "count-returned", `${COLLECTED_COUNTER} shows ${total}, not ${kept}`);
   }
 
   #checkReset(world: WorldView, total: number): void {
@@ -197,16 +223,16 @@ function countedIn(text = "{}"): number {
 /** The shares that add up to the value of a reset: its timestamp, a balance, and a record of each writer's last reset. */
 const RESET_SHARE = /^0{15}[01]$|:4999999999$/;
 
-/** The newest version of each share, plus the latest reset. */
+/** The newest version of each share and of each cancellation, plus the latest reset. */
 function countOf(alive: readonly Sibling[]): string | undefined {
   const latest = new Map<string, readonly [number, bigint]>();
   let resetAt = -1n;
   let reset = 0n;
-  for (const { value } of alive) {
+  for (const { value } of [...alive, ...alive.flatMap(({ zeros = [] }) => zeros)]) {
     const found = [
       ...Buffer.from(value)
         .toString("utf8")
-        .matchAll(/"([0-9a-f:]+)":\[(\d+),(-?\d+)\]/g),
+        .matchAll(/"([0-9a-f:]+-?)":\[(\d+),(-?\d+)\]/g),
     ];
     const shares = new Map(found.map(([, name, counter, sum]) => [name!, [Number(counter), BigInt(sum!)] as const]));
     const at = shares.get("0".repeat(16))?.[1] ?? -1n;

@@ -1,5 +1,5 @@
 /** Generates operations that must merge without loss: increments, additions to sets, and touches that race with writes and deletes. */
-import { COUNTED_OBJECT, LIMITED_COUNTER, MERGING_KEYS, RESET_COUNTER } from "../checks/merging.ts";
+import { COLLECTED_COUNTER, COUNTED_OBJECT, LIMITED_COUNTER, MERGING_KEYS, RESET_COUNTER } from "../checks/merging.ts";
 import type { PlannedOperation } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 
@@ -38,14 +38,17 @@ const COUNTING_IDS = 50_000;
 /** Longer than any run, so that the limited counter never expires. */
 const LIMIT_TTL_MS = 365 * 86_400_000;
 
-/** Increments that race with resets of one counter, and with TTLs given to another. */
+/** Increments that race with resets or deletions of one counter, and with TTLs given to another. */
 function generateCounting(prng: Prng, names: readonly string[], endMs: number): PlannedOperation[] {
   const count = prng.chance(0.1) ? prng.between(6, 30) : 0;
+  const [emptied, emptying] = prng.fork("collected").chance(0.5)
+    ? ([COLLECTED_COUNTER, "delete"] as const)
+    : ([RESET_COUNTER, "put"] as const);
   let atMs = 0;
   return Array.from({ length: count }, (_, i): PlannedOperation => {
     atMs = prng.chance(0.25) ? prng.between(0, endMs - 1_000) : Math.min(endMs - 1, atMs + prng.between(0, 20));
-    const key = prng.pick([RESET_COUNTER, LIMITED_COUNTER]);
-    const kind = prng.chance(0.65) ? "increment" : key === RESET_COUNTER ? "put" : "touch";
+    const key = prng.pick([emptied, LIMITED_COUNTER]);
+    const kind = prng.chance(0.65) ? "increment" : key === emptied ? emptying : "touch";
     const plain = { demand: "none", tokenNode: "", rewrite: false, valueBytes: 0, token: "none" } as const;
     const part = { ...plain, key, kind, ttlMs: kind === "touch" ? LIMIT_TTL_MS : 0 } as const;
     return { id: COUNTING_IDS + i, atMs, node: prng.pick(names), parts: [part], copies: 1 };

@@ -299,8 +299,10 @@ test("a deletion beats a concurrent extension, for every type", async (t) => {
   }
 });
 
-test("a deleted counter returns whole with a concurrent increment, and GETSET resets it exactly", async (t) => {
-  t.deepEqual((await runPartitioned(["INCRBY k 100"], ["GETDEL k"], ["INCR k"])).texts(), ["101", "101"]);
+test("GETDEL and GETSET leave only a concurrent increment", async (t) => {
+  t.deepEqual((await runPartitioned(["INCRBY k 100"], ["GETDEL k"], ["INCR k"])).texts(), ["1", "1"]);
+  const twice = await runPartitioned(["INCRBY k 100"], ["INCRBY k 10", "DEL k", "INCR k"], ["INCRBY k 20", "DEL k", "INCR k"]);
+  t.deepEqual(twice.texts(), ["2", "2"]);
   t.deepEqual((await runPartitioned(["INCRBY k 100"], ["GETSET k 0"], ["INCR k"])).texts(), ["1", "1"]);
 });
 
