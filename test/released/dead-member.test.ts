@@ -1,0 +1,66 @@
+/** A cluster of the last release is upgraded beside a dead member, under sessions, logouts and counters. */
+import test from "ava";
+import { Redis } from "ioredis";
+import { forget } from "../../cmd/commands/members.ts";
+import { featuresOf } from "../../lib/storage/folder.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { waitFor } from "../support/wait.ts";
+import { NEWEST, releasedProgram } from "./releases.ts";
+
+for (const fate of ["returns and is upgraded", "is forgotten"])
+  test.serial(`sessions, logouts, counters and tokens keep their meaning beside a dead member that ${fate}`, async (t) => {
+    const [cluster, program] = [await createProcessCluster(t, { count: 3, proxied: true }), await releasedProgram(t, NEWEST)];
+    const nodes = cluster.nodes.map(({ port, options }) => new NodeProcess(t, port, { ...options, program }));
+    const redis = nodes.map(({ port }) => new Redis(port, "127.0.0.1", { lazyConnect: true }).on("error", () => undefined));
+    t.teardown(() => redis.forEach((client) => client.disconnect()));
+    const [a, b] = redis as [Redis, Redis];
+    const upgrade = async (at: number): Promise<void> => {
+      await nodes[at]!.end("SIGTERM");
+      nodes[at] = await cluster.nodes[at]!.start();
+    };
+    const expect = (running: number, wanted: Record<string, string | null>): Promise<unknown> => {
+      const shows = async (client: Redis) => String(await client.mget(Object.keys(wanted))) === String(Object.values(wanted));
+      const allShow = async () => (await Promise.all(redis.slice(0, running).map(shows))).every(Boolean);
+      return waitFor(JSON.stringify(wanted), allShow, { nodes });
+    };
+    const isLevelCurrent = async (at: number) => (await featuresOf(nodes[at]!.options.folder!)).isLevelCurrent;
+    await Promise.all(nodes.map((node) => node.start()));
+    await allUp(nodes);
+
+    for (const key of ["kept", "first", "second", "last"]) await a.set(key, "user", "EX", 600);
+    for (const key of ["kept", "first", "second", "last"]) await a.expire(key, 3_600);
+    for (const client of redis) await client.incrby("views", 100);
+    await a.set("order", "new");
+    await sameHash(nodes);
+    const { token } = (await nodes[0]!.client.store.read("order"))!;
+    await nodes[2]!.end("SIGKILL");
+
+    for (const [at, key] of ["first", "second"].entries()) {
+      await upgrade(at);
+      cluster.cut();
+      await Promise.all([a.del(key), b.expire(key, 7_200), a.expire("kept", 7_200), a.incr("views"), b.incr("views")]);
+      await a.set("brief", "1", "PX", 300);
+      cluster.heal();
+      await expect(2, { kept: "user", [key]: null, brief: null, views: String(302 + 2 * at) });
+    }
+    t.false(await isLevelCurrent(0));
+
+    const running = fate === "is forgotten" ? 2 : 3;
+    if (running === 2) t.like(await runCommand(forget, ["node3", `--node=${nodes[0]!.url}`]), { exitCode: 0 });
+    else {
+      await nodes[2]!.start();
+      await expect(3, { kept: "user", first: null, second: null, brief: null, views: "304" });
+      await upgrade(2);
+    }
+    for (let at = 0; at < running; at++) await waitFor("the new level", () => isLevelCurrent(at), { nodes });
+
+    await nodes[1]!.client.store.put("order", '"packed"', { token });
+    cluster.cut();
+    await Promise.all([a.del("last", "views"), b.expire("last", 7_200), b.incr("views")]);
+    cluster.heal();
+    await expect(running, { kept: "user", first: null, second: null, last: null, views: "1", order: "packed" });
+    t.like(await nodes[0]!.client.store.read("order"), { siblings: 1 });
+    for (const client of redis.slice(0, running)) t.true((await client.ttl("kept")) > 3_600);
+  });
