@@ -126,6 +126,17 @@ function piped(path: string): Way["copy"] {
   };
 }
 
+/** Sends each pair by itself, and resolves with the keys that were refused as counters or collections. */
+async function replicated(from: TestNode, to: TestNode): Promise<string> {
+  const refused: string[] = [];
+  for (const body of (await send(from.url, "GET", "/store")).text.trim().slice(1, -1).split(",\n").filter(Boolean)) {
+    const { status, text: reply } = await send(to.url, "POST", "/replicate", { body });
+    if (status === 422) refused.push((JSON.parse(body) as { key: string }).key);
+    else assert.equal(status, 200, reply);
+  }
+  return JSON.stringify(refused);
+}
+
 function exported(format: string): Way["copy"] {
   return async (from, to) => {
     const { bytes: stdin, stderr } = await runWithStreams(exportCommand, [`--node=${from.url}`, `--format=${format}`]);
@@ -149,10 +160,10 @@ const warned: Way["explains"] = (told, { database }, before, after) => {
 const WAYS: Readonly<Record<string, Way>> = {
   "POST /store": { copy: piped("/store"), explains: (_, { database }, __, after) => database !== 0 && after === undefined },
   "POST /replicate": {
-    copy: piped("/replicate"),
+    copy: replicated,
     keepsItsOwn: true,
     explains: (told, { key, database }, _, after) =>
-      after === undefined && (database !== 0 || (JSON.parse(told) as { ignored?: string[] }).ignored?.includes(key) === true),
+      after === undefined && (database !== 0 || (JSON.parse(told) as string[]).includes(key)),
   },
   "an export": { copy: exported("lines") },
   ...Object.fromEntries(["json", "csv", "env"].map((format) => [`an export as ${format}`, { copy: exported(format), explains: warned }])),
@@ -208,7 +219,7 @@ longTestIf(false)("a repair by hand does not harm its source, also if the peer i
   );
   const shown = async () => (await send(source.url, "GET", "/v1/export")).text.replace(/"ttl":[\d.]+/, '"ttl"');
   const before = await shown();
-  t.like(JSON.parse(await piped("/replicate")(source, peer)), { skipped: 2, ignored: ["counter", "list"] });
+  t.is(await replicated(source, peer), '["counter","list"]');
   await until("the nodes are equal", () => source.kv.hash() === peer.kv.hash(), [source, peer]);
   t.is(await shown(), before);
 });

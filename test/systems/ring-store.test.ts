@@ -69,6 +69,7 @@ test("nodes start from variables and a .env file, share the keys over TLS, and s
     ["GET word", reply("value", Buffer.from("OK"))],
     ["EXPIRE word 3600", reply("count", "1")],
     ["HSET word a b", { error: "WRONGTYPE Operation against a key holding the wrong kind of value" }],
+    ["HDEL word", { error: "WRONGTYPE Operation against a key holding the wrong kind of value" }],
     ["DEL word", reply("count", "1")],
     ["HSET brief field value 1", reply("success", true)],
   ];

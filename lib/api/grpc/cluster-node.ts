@@ -63,20 +63,14 @@ export interface CommandResult {
 
 type Args = readonly (string | Uint8Array)[];
 
-/** This service has two forms that Redis lacks: `HSET key field value seconds`, where 0 means no expiry, and `HDEL key` for the whole hash. */
+/** This service has a form that Redis lacks: `HSET key field value seconds`, where 0 means no expiry. */
 function runCommand(commands: CommandRunner, command: string, args: Args, { client }: Caller): Promise<Reply> {
   const name = command.toUpperCase();
   const [key, field, value, seconds] = args;
-  if (name === "HDEL" && args.length === 1) return commands.run("EVAL", [DELETE_HASH, "1", key!], client);
   if (name !== "HSET" || args.length !== 4) return commands.run(command, args, client);
   const expiry = /^0+$/.test(Buffer.from(seconds!).toString("latin1")) ? [] : ["EX", seconds!];
   return commands.run("HSETEX", [key!, ...expiry, "FIELDS", "1", field!, value!], client);
 }
-
-/** Returns the number of fields, as HDEL does. HLEN rejects a key of another type. */
-const DELETE_HASH = Buffer.from(
-  "local n = redis.pcall('HLEN', KEYS[1]) if type(n) == 'number' then redis.call('DEL', KEYS[1]) end return n",
-);
 
 function toResult(reply: Reply): CommandResult {
   if (reply === null) return {};

@@ -9,11 +9,18 @@ import { untilAborted } from "./until-aborted.ts";
 
 type CommandResponse = MessageInitShape<typeof CommandResponseSchema>;
 
+/** That store's `HDEL key` deletes the whole hash, and returns the number of its fields. HLEN rejects a key of another type. */
+const DELETE_HASH = "local n = redis.pcall('HLEN', KEYS[1]) if type(n) == 'number' then redis.call('DEL', KEYS[1]) end return n";
+
 export function createGokvNode(deps: GrpcDeps): ServiceImpl<typeof ClusterNode> {
   const { kv, commands, stopping } = deps;
   const call = createCommandCall(deps);
-  const run = async (request: CommandRequest, caller: Caller): Promise<CommandResponse> =>
-    toResponse(request.command.toUpperCase(), await call(request, caller));
+  const run = async (request: CommandRequest, caller: Caller): Promise<CommandResponse> => {
+    const name = request.command.toUpperCase();
+    if (name !== "HDEL" || request.key === "" || request.args.length > 0) return toResponse(name, await call(request, caller));
+    const args = [DELETE_HASH, "1", request.key].map((text) => Buffer.from(text));
+    return toResponse(name, await call({ command: "EVAL", key: "", args }, caller));
+  };
   return {
     heartbeat() {
       const nowMs = commands.store.nowMs();

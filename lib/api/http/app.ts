@@ -14,7 +14,7 @@ import { cors, guardBrowsers, type BrowsersOptions } from "./browsers.ts";
 import { createClientFileRoute } from "./client-file.ts";
 import { createHono, keyOf, parseUrl, type Handler, type HttpContext, type HttpEnv, type Middleware } from "./exchange/context.ts";
 import { HttpError, httpErrorOf } from "../../net/http/errors.ts";
-import { noteIgnoredParameters, reportIgnored } from "./exchange/ignored.ts";
+import { refuseUnusedParameters } from "./exchange/unused.ts";
 import { errorResponse } from "./exchange/response.ts";
 import { UnreadBudget } from "./exchange/unread-budget.ts";
 import { createBodies } from "./exchange/body.ts";
@@ -23,7 +23,7 @@ import { createPageRoute } from "./page-route.ts";
 import { createPeerRoutes, type PeerInbox } from "./peer/peer.ts";
 import { createRingPeerRoutes } from "./peer/ring.ts";
 import { createRouteMeters } from "./route-meters.ts";
-import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./routes.ts";
+import { isV1, ROUTES, type Handlers, type BaseRoute, type Route, type RouteMatch } from "./routes.ts";
 import { createJoinRoute } from "./store/join.ts";
 import { createKeyRoutes } from "./store/key.ts";
 import { createStoreRoutes, type MergePairs } from "./store/store.ts";
@@ -131,7 +131,6 @@ function createEntry({ meter, onRejected }: AppDeps): (match: RouteMatch) => Mid
       c.set("errorFormat", isDescribed || isV1(c.req.path) ? "problem" : errorField);
       c.set("unread", isAboutKeys ? keysUnread : othersUnread);
       await next();
-      reportIgnored(c);
       if (isAboutKeys && c.error !== undefined && isRejection(c.res.status)) onRejected(rejectedRequest(c, route, c.error));
     };
   };
@@ -174,12 +173,14 @@ function bindRoutes(deps: AppDeps): (route: Route) => Handler {
       if (name === "events") events.expect();
       return operations === undefined ? loadOnce().then((loaded) => loaded[name].handle(c)) : operations[name].handle(c);
     };
-  return (route) => ("operation" in route ? operation(route.operation) : notingIgnored(route.handle(handlers), route.takes));
+  return (route) => ("operation" in route ? operation(route.operation) : refusingUnused(route.handle(handlers), route));
 }
 
-function notingIgnored(handle: Handler, takes: readonly string[] = []): Handler {
+/** Other stores, and other versions of this one, may add to their requests. */
+function refusingUnused(handle: Handler, { path, takes = [] }: BaseRoute): Handler {
+  if (path === "/replicate" || path.startsWith("/peer")) return handle;
   return (c) => {
-    noteIgnoredParameters(c, takes);
+    refuseUnusedParameters(c, takes);
     return handle(c);
   };
 }

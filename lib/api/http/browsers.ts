@@ -46,7 +46,7 @@ export function guardBrowsers({ allowed, trustsOwnMachine, address }: BrowsersOp
 
 const REQUEST_HEADERS = ["authorization", "content-type", "concord-token", "concord-changed", "if-match", "if-none-match", "last-event-id"];
 const EXPOSED_HEADERS =
-  "etag, retry-after, concord-token, concord-siblings, concord-expires-in, concord-type, concord-partial, concord-ignored, concord-run";
+  "etag, retry-after, concord-token, concord-siblings, concord-expires-in, concord-type, concord-partial, concord-run";
 
 /** `hono/cors` is not used: it treats every OPTIONS request as a preflight, and it awaits before `next()`, which could reorder a pipeline. */
 export function cors(allowed: readonly string[]): Middleware {

@@ -55,10 +55,10 @@ interface Common {
 }
 
 /** A route with a plain handler. Its errors are `{"error":…}` or `{"message":…}`. */
-interface BaseRoute extends Common {
+export interface BaseRoute extends Common {
   readonly handle: (handlers: Handlers) => Handler;
   readonly errorField?: "message";
-  /** Its query parameters. Any other is reported as ignored. */
+  /** Its query parameters. A write with any other is refused. */
   readonly takes?: readonly string[];
 }
 

@@ -79,7 +79,8 @@ export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Ca
         "concord-token" in (attempt.request.headers ?? {}) || token === undefined ? undefined : catchUpRequest(key, token, options.signal);
       const send = (request: NodeRequest): Promise<Reply> =>
         nodes.request({ ...attempt, request, kind: repeatable ? "repeatable write" : "write", before });
-      const tracksRetries = isConditional(options) && options.token === undefined;
+      // A touch and an increment take no token.
+      const tracksRetries = isConditional(options) && options.token === undefined && attempt.request.method !== "POST";
       const reply = await (tracksRetries ? unconfirmed.confirm(key, attempt.request, send) : send(attempt.request)).catch(
         (error: unknown) => {
           if (error instanceof ClientError && error.token !== undefined) memory?.saw(key, error.token);

@@ -138,7 +138,7 @@ longTest("a reply over the budget is refused, and a stream can return more than 
   t.is(received, 140 * value.length);
 });
 
-test("HSET with 0 seconds removes the expiry, and HDEL without fields deletes a hash and nothing else", async (t) => {
+test("HSET with 0 seconds removes the expiry, and HDEL without fields is refused", async (t) => {
   const { call } = clusterNode(t, await startTestNode(t));
   const run = (command: string, key: string, ...args: string[]) => call("RunCommand", { command, key, args: bytes(...args) });
   await run("HSET", "u", "name", "Ann", "1000");
@@ -146,11 +146,8 @@ test("HSET with 0 seconds removes the expiry, and HDEL without fields deletes a 
   t.is((await run("HSET", "u", "name", "Bob", "0")).number, "1");
   t.is(String((await run("HGET", "u", "name")).value), "Bob");
   t.is(String((await run("HTTL", "u", "FIELDS", "1", "name")).list.values[0]), "-1");
-  t.is((await run("hdel", "u")).number, "2");
-  t.deepEqual([(await run("EXISTS", "u")).number, (await run("HDEL", "u")).number], ["0", "0"]);
-  await run("SET", "text", "x");
-  t.regex((await run("HDEL", "text")).error_message, /^WRONGTYPE/);
-  t.is(String((await run("GET", "text")).value), "x");
+  t.regex((await run("hdel", "u")).error_message, /wrong number of arguments/);
+  t.is((await run("HLEN", "u")).number, "2");
 });
 
 test("a deadline of years does not expire at once, and a compressed call learns the supported encoding", async (t) => {

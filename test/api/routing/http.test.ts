@@ -158,10 +158,10 @@ test("a watch merges all sources, and a gap gives a reset, also to a reader that
   t.deepEqual(await (await watch("", { "last-event-id": all.events[2]!.id })).texts(2), ["reset", "delete x"]);
 });
 
-test("POST /replicate forwards keys of a remote source, and names the agreed keys that it leaves out", async (t) => {
+test("POST /replicate forwards keys of a remote source, and counts the agreed keys that it leaves out", async (t) => {
   const { node, x, agreed } = await startRoutedNode(t);
   const body = JSON.stringify(["a", "x", "lock:1"].map((key) => ({ key, value: 1 })));
-  t.deepEqual((await send(node.url, "POST", "/replicate", { body })).json.ignored, ["lock:1"]);
+  t.is((await send(node.url, "POST", "/replicate", { body })).json.skipped, 1);
   t.deepEqual(
     [node, x, agreed].map(({ kv }) => kv.status().keys),
     [1, 1, 0],

@@ -63,7 +63,7 @@ test("a zero waits for a peer that answers, but has not merged it", async (t) =>
   const cluster = await SessionCluster.started(listing(2));
   await cluster.run("n1", [add(100)]);
   const store = cluster.machine("n2").store!;
-  const { merge, drop } = store;
+  const [merge, drop] = [store.merge.bind(store), store.drop.bind(store)];
   const refuse = (): never => {
     throw new ConcordError("overloaded", "the test says so");
   };

@@ -15,8 +15,6 @@ export interface HttpEnv {
     /** Undefined until the request has been admitted to its route. */
     errorFormat: ErrorFormat | undefined;
     unread: UnreadBudget | undefined;
-    /** See ignored.ts. */
-    ignored: readonly string[] | undefined;
   };
 }
 

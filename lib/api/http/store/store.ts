@@ -19,9 +19,9 @@ import { jsonOfParts, STREAMED_PAGE, streamPages, valueParts, type Page, type Pa
 import { submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
 import { metadataOf } from "../v1/bulk/export.ts";
-import { badJson, ignore, isPlain, operationsIn } from "./pairs.ts";
+import { badJson, isPlain, operationsIn } from "./pairs.ts";
 import { readValue, tokenIn, ttlMsIn, writeOptions } from "./parameters.ts";
-import { noteIgnored } from "../exchange/ignored.ts";
+import { isWrite, unknownName } from "../exchange/unused.ts";
 import { checkKey } from "../exchange/value.ts";
 
 /** Merges pairs received by POST /replicate. */
@@ -30,7 +30,7 @@ export type MergePairs = (pairs: readonly Put[]) => Promise<void>;
 /** Pairs per write. One write blocks the thread for about 10 ms. */
 const BATCH_PAIRS_MAX = 1_000;
 
-const NOTHING: ReadonlySet<string> = new Set();
+const COUNTS_TWICE = "a copy of a counter or a collection would count twice after the next repair, so nothing was stored; use POST /store";
 
 const NOT_FOUND = { error: "Key not found" };
 
@@ -43,17 +43,17 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
     async write(c) {
       const options = writeOptions(c);
       const token = tokenIn(c);
-      const { operations, isList, ignored } = operationsIn(await bodies.text(c), bodies.valueBytesMax, { ttlMs: ttlMsIn(c) });
-      // A token belongs to one key, and to a write of a whole value.
-      if (token !== undefined && (isList || operations[0]!.kind !== "put")) noteIgnored(c, "token");
+      const { operations, isList } = operationsIn(await bodies.text(c), bodies.valueBytesMax, { ttlMs: ttlMsIn(c) });
+      if (token !== undefined && (isList || operations[0]!.kind !== "put"))
+        throw new HttpError(400, "a token applies to one pair that is no collection; remove it, or use /v1/batch");
       if (isList) {
         const copies = await writePairs(keyspace, operations, options, c);
-        return json(c, { stored: operations.length, copies, ignored: ignoredIn(c, ignored) });
+        return json(c, { stored: operations.length, copies });
       }
       const [operation] = operations as [Put];
       // A property after a spread would give each operation its own hidden class in V8, which costs a twentieth of the request.
       const { copies, tokens } = await submitWrite(keyspace, c, [{ token, ...operation }], options);
-      return json(c, { key: operation.key, stored: true, copies, token: tokens[0], ignored: ignoredIn(c, ignored) });
+      return json(c, { key: operation.key, stored: true, copies, token: tokens[0] });
     },
 
     // GET /store/key
@@ -69,7 +69,7 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
       const operation = { kind: "delete", key, token: tokenIn(c) } as const;
       const { changed, copies, tokens } = await submitWrite(keyspace, c, [operation], writeOptions(c));
       if (changed[0] !== true) return json(c, NOT_FOUND, 404);
-      return json(c, { key, deleted: true, copies, token: tokens[0], ignored: ignoredIn(c) });
+      return json(c, { key, deleted: true, copies, token: tokens[0] });
     },
 
     // GET /store
@@ -80,18 +80,15 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
 
     // POST /replicate
     async replicate(c) {
-      const { operations, ignored: properties } = operationsIn(await bodies.text(c), bodies.valueBytesMax, { isFromPeer: true });
-      // A peer sends its old copies again and again, which would undo agreed writes. A copy of a list or a counter would count twice.
-      const isTaken = (one: KeyOperation): one is Put => isPlain(one) && !isLinearizable(keyspace.sources.of(one.key));
-      const taken = operations.filter(isTaken);
-      const ignored = new Set<string>();
-      for (const one of operations) if (!isTaken(one)) ignore(ignored, one.key);
-      for (const name of properties) ignore(ignored, name);
+      const { operations } = operationsIn(await bodies.text(c), bodies.valueBytesMax, { isFromPeer: true });
+      const typed = operations.findIndex((one) => !isPlain(one));
+      if (typed >= 0) throw new HttpError(422, inPair(COUNTS_TWICE, typed, operations[typed]!.key));
+      // A peer sends its old copies again and again, which would undo agreed writes.
+      const taken = operations.filter(isPlain).filter(({ key }) => !isLinearizable(keyspace.sources.of(key)));
       await takePairs(taken);
       return json(c, {
         message: "Key-value pair replicated successfully",
         skipped: taken.length === operations.length ? undefined : operations.length - taken.length,
-        ignored: ignored.size === 0 ? undefined : [...ignored],
       });
     },
   });
@@ -121,26 +118,19 @@ function withPosition(error: unknown, some: readonly KeyOperation[], before: num
   return new ConcordError(error.code, inPair(error.message, before + error.operation, some[error.operation]?.key), { cause: error });
 }
 
-/** The ignored properties and parameters, if there are any. */
-function ignoredIn(c: HttpContext, properties = NOTHING): string[] | undefined {
-  const ignored = new Set(properties);
-  for (const name of c.get("ignored") ?? []) ignore(ignored, name);
-  return ignored.size === 0 ? undefined : [...ignored];
-}
-
-/** The key in the query, or else in the body. */
+/** The key in the query, or else in the body. Clients that have one type for all bodies also send a `value`. */
 async function keyIn(c: HttpContext, bodies: Bodies): Promise<string> {
   const inQuery = c.get("query").get("key");
-  if (inQuery !== undefined) {
-    checkKey(inQuery, 414);
-    return inQuery;
-  }
-  const text = await bodies.text(c);
+  if (inQuery !== undefined) checkKey(inQuery, 414);
+  const text = inQuery === undefined || isWrite(c) ? await bodies.text(c) : "";
+  if (text === "" && inQuery !== undefined) return inQuery;
   if (text === "") throw new HttpError(400, '"key" is missing: send {"key":"hello"} as the body, or ?key=hello');
   const parsed = parsePair(text, { valueNeeded: false });
   if (!parsed.ok) throw badJson(parsed);
   checkKey(parsed.key);
-  for (const name of membersOf(text)?.keys() ?? []) if (name !== "key") noteIgnored(c, name);
+  if ((inQuery ?? parsed.key) !== parsed.key) throw new HttpError(400, "the query and the body name different keys; send only one");
+  for (const name of membersOf(text)?.keys() ?? [])
+    if (isWrite(c) ? name !== "key" && name !== "value" : name === "db") throw unknownName("field", name, ["key"]);
   return parsed.key;
 }
 

@@ -8,7 +8,6 @@ import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { HttpContext } from "../exchange/context.ts";
 import { blameOperation, CLOSE, HttpError, httpErrorOf } from "../../../net/http/errors.ts";
-import { noteIgnored, noteIgnoredHeaders } from "../exchange/ignored.ts";
 import { json } from "../exchange/response.ts";
 import { submitWrite } from "../exchange/submit-write.ts";
 import { BODY_BYTES_MAX } from "../../../net/http/limits.ts";
@@ -115,8 +114,8 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       const token = query.token ?? headers["concord-token"];
       if (!query.lost) return write(keyspace, { kind: "delete", key, token, condition }, query, c);
-      if (query.token !== undefined) noteIgnored(c, "token");
-      noteIgnoredHeaders(c, () => false);
+      if ((token ?? condition) !== undefined)
+        throw new HttpError(400, '"lost" takes no token and no condition; remove them', { field: "lost" });
       return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query, c);
     },
   });

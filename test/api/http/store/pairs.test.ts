@@ -2,7 +2,7 @@
 import test from "ava";
 import { send, type TestResponse } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
-import { compared, everyOf } from "../../../support/explained.ts";
+import { compared } from "../../../support/explained.ts";
 
 const PNG = Buffer.from([0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a, 0x00]);
 
@@ -21,7 +21,7 @@ test("a store can be copied to another node, as an array or as lines", async (t)
   const lines = text.trim().slice(1, -1).replaceAll(",\n", "\n");
   for (const body of [text, lines]) {
     const other = await startTestNode(t);
-    t.like((await send(other.url, "POST", "/store", { body })).json, { stored: 6, ignored: undefined });
+    t.like((await send(other.url, "POST", "/store", { body })).json, { stored: 6 });
     for (const { key, value } of one.kv.list({ limit: 10 }).entries) {
       const back = other.kv.get(key)!;
       t.deepEqual([back.contentType, Buffer.from(back.value)], [value.contentType, Buffer.from(value.value)], key);
@@ -50,33 +50,31 @@ test("ttl works in a pair, in the query and as a string, and invalid ones are re
   t.is(kv.get("x"), undefined);
 });
 
-test("unknown fields are accepted and reported as ignored", async (t) => {
+test("a field that is unknown or does not fit is refused, except those of a listing's entry", async (t) => {
   const { url, kv } = await startTestNode(t);
-  const ignored = async (path: string, pairs: unknown): Promise<unknown> => {
-    const { status, json } = await send(url, "POST", path, { body: JSON.stringify(pairs) });
-    t.is(status, 200);
-    return json.ignored;
-  };
-  const exported = [
-    { key: "app/host", flags: 0, value: "ZGI=" },
-    { key: "app/port", flags: 42, value: "MQ==" },
+  const post = (pairs: unknown) => send(url, "POST", "/store", { body: JSON.stringify(pairs) });
+  const refusals: [object, RegExp][] = [
+    [{ flags: 0 }, /the field "flags" is unknown here; remove it/],
+    [{ TTL: 5 }, /did you mean "ttl"/],
+    [{ token: "t" }, /the field "token"/],
+    [{ ["x".repeat(5_000)]: 1 }, /^.{0,300}$/],
+    [{ encoding: "gzip" }, /only "base64"/],
+    [{ contentType: "text/plain" }, /must be a string/],
+    [{ collection: "users" }, /use zset, list or stream/],
+    [{ expiresIn: "soon" }, /"soon"/],
   ];
-  t.deepEqual(await ignored("/store", exported), ["flags"]);
-  t.is(Buffer.from(kv.get("app/host")!.value).toString(), '"ZGI="', "not declared as base64");
-  t.deepEqual(await ignored("/store?pretty&w=1", { key: "a", value: 1, tags: [] }), ["tags", "pretty"]);
-  t.deepEqual(await ignored("/store?token=x", [{ key: "a", value: 1 }]), ["token"], "a token applies to a single key");
-  t.deepEqual(await ignored("/store", { key: "a", value: { b: 1 }, contentType: "text/plain", encoding: "gzip" }), [
-    "encoding",
-    "contentType",
-  ]);
-  t.deepEqual(JSON.parse(Buffer.from(kv.get("a")!.value).toString()), { b: 1 });
-  t.is(await ignored("/store", { key: "a", value: "x", contentType: "application/json" }), undefined);
+  for (const [fields, message] of refusals) {
+    const { status, json } = await post([
+      { key: "good", value: 1 },
+      { key: "a", value: {}, ...fields },
+    ]);
+    t.is(status, 400);
+    t.regex(json.error, message);
+  }
+  t.is(kv.status().keys, 0);
+  await post({ key: "a", value: "x", contentType: "application/json", ttl: 60 });
   t.is(kv.get("a")!.contentType, "");
-  const many = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [`${i}`.padEnd(500, "x"), 1]));
-  const names = (await ignored("/store", { key: "a", value: 1, ...many })) as string[];
-  t.is(names.length, 20);
-  t.true(...everyOf(names, (name) => name.length <= 61));
-  t.deepEqual((await send(url, "DELETE", "/store/key?key=a&force=1")).json.ignored, ["force"]);
+  t.is((await post((await send(url, "GET", "/v1/kv?values&types")).json.entries)).json.stored, 1);
 });
 
 test("an invalid pair is reported with its position and key, and no pair is stored", async (t) => {
@@ -118,16 +116,16 @@ test("lines that curl -d has joined are refused with the cure", async (t) => {
     t.regex((await send(url, "POST", path, { body: '{"key":"a","value":1}{"key":"b","value":2}' })).text, /use --data-binary @FILE/, path);
 });
 
-test("another store's own use of our names is ignored and reported", async (t) => {
+test("/replicate refuses a counter before any write, and ignores another store's own use of our names", async (t) => {
   const { url, kv } = await startTestNode(t);
+  const refused = await send(url, "POST", "/replicate", { body: '[{"key":"a","value":1},{"key":"n","value":5,"merge":"counter"}]' });
+  t.is(refused.status, 422);
+  t.regex(refused.json.error, /^pair 1: .*use POST \/store.*"n"/);
   const own = { type: "hash", collection: "users", merge: true };
-  const posted = await send(url, "POST", "/store", { body: JSON.stringify({ key: "posted", value: {}, ...own }) });
-  t.deepEqual(posted.json.ignored, ["type", "merge", "collection"]);
   const pairs = [0, -1, "never", 9e9].map((ttl) => ({ key: `ttl ${ttl}`, value: "!", ttl, encoding: "base64", ...own }));
-  const replicated = await send(url, "POST", "/replicate", { body: JSON.stringify(pairs) });
-  t.deepEqual(replicated.json.ignored, ["type", "ttl", "encoding", "merge", "collection"]);
+  t.is((await send(url, "POST", "/replicate?from=peer", { body: JSON.stringify(pairs) })).status, 200);
   t.deepEqual(
     kv.list({ limit: 9 }).entries.map(({ value }) => [Buffer.from(value.value).toString(), value.rule, value.expiresAtMs]),
-    ["{}", ...pairs.map(() => '"!"')].map((text) => [text, "latest", 0]),
+    pairs.map(() => ['"!"', "latest", 0]),
   );
 });

@@ -182,12 +182,14 @@ test("an invalid line is reported with its number and key, and the others are st
     ['{"key":"a","value":{},"merge":"union"}', "a", /JSON array/],
     ['{"key":"a","value":{},"merge":"latest"}', "a", /counter, fields or union/],
     ['{"key":"a","value":{},"merge":"fields","fieldTtls":1}', "a", /fieldTtls/],
+    ['{"key":"a","value":1,"flags":0}', "a", /the field "flags" is unknown/],
+    ['{"key":"a","value":1,"fieldTtls":{}}', "a", /needs "merge":"fields"/],
     ['{"key":"a","value":1,"siblings":2}', "a", /siblings/],
     ['{"key":"a","value":1,"siblings":[2]}', "a", /siblings/],
   ];
-  const lines = bad.flatMap(([line], i) => [line, `{"key":"good${i}","value":${i},"flags":0}`]);
+  const lines = bad.flatMap(([line], i) => [line, `{"key":"good${i}","value":${i}}`]);
   const result = await importLines(node, `\ufeff${lines.join("\r\n")}\n\n`);
-  t.deepEqual([result.new, result.changed, result.equal, result.ignored], [bad.length, 0, 0, ["flags"]]);
+  t.deepEqual([result.new, result.changed, result.equal], [bad.length, 0, 0]);
   t.deepEqual(
     result.refused.map(({ line, key }) => [line, key]),
     bad.map(([, key], i) => [i * 2, key]),

@@ -13,6 +13,7 @@ import { decimalOf } from "../../../../core/policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../../../../core/policy/parts.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
 import { HttpError } from "../../../../net/http/errors.ts";
+import { unknownName } from "../../exchange/unused.ts";
 import { base64Bytes, checkKey, contentTypeOf, millisecondsOf } from "../../exchange/value.ts";
 import { isMerge, type Merge } from "./export.ts";
 
@@ -39,7 +40,7 @@ export interface WantedKey {
 /** The members of an object as JSON text, by name. */
 type Members = ReadonlyMap<string, string>;
 
-const KNOWN: ReadonlySet<string> = new Set([
+const KNOWN = [
   "hidden",
   "key",
   "value",
@@ -52,16 +53,10 @@ const KNOWN: ReadonlySet<string> = new Set([
   "continues",
   "fieldTtls",
   "siblings",
-]);
-
-export interface LineOptions {
-  readonly valueBytesMax: number;
-  /** Called for each member that has no effect. */
-  readonly onIgnored: (name: string) => void;
-}
+];
 
 /** Throws HttpError. */
-export function readLine(line: string, options: LineOptions): WantedKey {
+export function readLine(line: string, valueBytesMax: number): WantedKey {
   const members = new Map<string, string>();
   const parsed = parsePair(line, { onMember: (_, name, text) => members.set(name, text) });
   if (!parsed.ok) throw new HttpError(400, `${parsed.problem} (at character ${parsed.at + 1})`);
@@ -71,7 +66,7 @@ export function readLine(line: string, options: LineOptions): WantedKey {
   const others = siblings === undefined ? [] : elementsOf(siblings);
   if (others === undefined) throw new HttpError(400, '"siblings" must be an array of values');
   const all = [members, ...others.map(siblingIn)];
-  return { key: parsed.key, values: all.map((each) => valueIn(each, options)) };
+  return { key: parsed.key, values: all.map((each) => valueIn(each, valueBytesMax)) };
 }
 
 function siblingIn(text: string): Members {
@@ -80,8 +75,8 @@ function siblingIn(text: string): Members {
   return members;
 }
 
-export function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): WantedValue {
-  for (const name of members.keys()) if (!KNOWN.has(name)) onIgnored(name);
+export function valueIn(members: Members, valueBytesMax: number): WantedValue {
+  for (const name of members.keys()) if (!KNOWN.includes(name)) throw unknownName("field", name, KNOWN);
   const { contentType, value } = bytesIn(members);
   const bytes = bytesOver(value, contentType === "", valueBytesMax);
   const continues = members.has("continues") ? Number(members.get("continues")) : undefined;
@@ -93,11 +88,11 @@ export function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOpti
   const seconds = members.get("ttl") ?? members.get("expiresIn") ?? "null";
   const ttlMs = seconds === "null" ? undefined : millisecondsOf(JSON.parse(seconds));
   const merge = mergeIn(members, { contentType, value });
-  if (merge !== "fields" && members.has("fieldTtls")) onIgnored("fieldTtls");
+  if (merge !== "fields" && members.has("fieldTtls")) throw new HttpError(400, '"fieldTtls" needs "merge":"fields"');
   return { contentType, value, ttlMs, merge, collection, continues, fieldTtlsMs: merge === "fields" ? fieldTtlsIn(members) : undefined };
 }
 
-function bytesIn(members: Members): Pick<WantedValue, "contentType" | "value"> {
+export function bytesIn(members: Members): Pick<WantedValue, "contentType" | "value"> {
   const valueText = members.get("value")!;
   const encoding = members.get("encoding");
   const given = stringIn(members, "contentType");
@@ -115,7 +110,7 @@ function bytesIn(members: Members): Pick<WantedValue, "contentType" | "value"> {
   return { contentType, value: Buffer.from(text, "utf8") };
 }
 
-export function checkJson(value: Uint8Array): void {
+function checkJson(value: Uint8Array): void {
   if (!isUtf8(value)) throw new HttpError(400, notUtf8('"value" must be JSON but', value));
   const checked = validateJson(Buffer.from(value).toString("utf8"));
   if (!checked.ok) throw new HttpError(400, `"value" is not valid JSON, which its "contentType" requires: ${checked.problem}`);

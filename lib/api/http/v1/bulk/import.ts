@@ -39,9 +39,6 @@ const BATCH_LINES = 1_000;
 /** Holds any valid key. A longer text could overflow the stack of the regular expression that finds it. */
 const KEY_SEARCH_CHARS = 8 * 1024;
 
-/** Limit on the ignored names that a response lists. */
-const IGNORED_MAX = 20;
-
 /** Errors caused by the line itself. Any other error fails the request, which may succeed on a retry. */
 const LINE_ERRORS: ReadonlySet<ErrorCode> = new Set(["invalid", "malformed", "too-large"]);
 
@@ -58,7 +55,6 @@ const responseSchema = v.object({
     v.description("Rejected lines."),
   ),
   lines: v.optional(v.pipe(v.record(v.string(), v.array(v.number())), v.description("With list: the new, changed and kept lines."))),
-  ignored: v.optional(v.pipe(v.array(v.string()), v.description("Names of members that had no effect."))),
 });
 
 interface Tally {
@@ -125,13 +121,8 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
       const lines = linesIn(withoutBom(await bodies.bytes(c, BODY_BYTES_MAX)));
       const listed = query.list ? { new: [], changed: [], kept: [] } : undefined;
       const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [], lines: listed };
-      const ignored = new Set<string>();
-      const onIgnored = (name: string): void => {
-        if (ignored.size < IGNORED_MAX) ignored.add(name.slice(0, 60));
-      };
       const state: ImportState = { keyspace, policies, valueBytesMax: bodies.valueBytesMax, tally, client: c.env.client, ...query };
-      const options = { valueBytesMax: bodies.valueBytesMax, onIgnored };
-      const read = (text: string): WantedKey => readLine(text, options);
+      const read = (text: string): WantedKey => readLine(text, bodies.valueBytesMax);
       let batch = new LineBatch();
       for (let line = 0; line < lines.length; line++) {
         const text = lines[line]!;
@@ -145,7 +136,7 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
       }
       await writeBatch(state, batch);
       tally.refused.sort((a, b) => a.line - b.line);
-      return json(c, { ...tally, ignored: ignored.size === 0 ? undefined : [...ignored] });
+      return json(c, tally);
     },
   });
 }

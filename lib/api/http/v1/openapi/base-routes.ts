@@ -79,8 +79,7 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
       schema: v.union([v.object({ ...receipt, stored: v.boolean() }), v.object({ stored: v.number(), copies: v.number() })]),
     },
     {
-      description:
-        "Accepts a pair, an array of pairs, or one pair per line, in the format of GET /store. The response lists ignored fields.",
+      description: "Accepts a pair, an array of pairs, or one pair per line, in the format of GET /store.",
       query: { w, ttl, token },
       body: jsonBody(pairs),
       errorStatuses: [400, 413, 503, 507],
@@ -114,10 +113,10 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
     "Stores pairs without pushing them to peers",
     `localhost:8001/replicate -d '{"key":"hello","value":"world"}'`,
     {
-      description: "Stored, except for `skipped` collections, counters and agreed keys.",
+      description: "Stored, except for `skipped` agreed keys.",
       schema: v.object({ message: v.string(), skipped: v.optional(v.number()) }),
     },
-    { description: "Nodes of the base protocol replicate with this request.", body: jsonBody(pairs), errorStatuses: [400, 413, 503] },
+    { description: "Nodes of the base protocol replicate with this request.", body: jsonBody(pairs), errorStatuses: [400, 413, 422, 503] },
   ),
   "POST /key": describe(
     "Creates a key that does not exist yet",
