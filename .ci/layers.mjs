@@ -49,7 +49,10 @@ const layers = {
   agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts", "lib/storage/atomic-file.ts"], node: true },
   storage: { from: ["core"], node: true },
   runtime: { from: ["core"], node: true },
-  "net/auth": { from: ["core", "lib/storage/atomic-file.ts", "lib/storage/fsync.ts", "lib/storage/make-folders.ts"], node: true },
+  "net/auth": {
+    from: ["core", "lib/runtime/text-file.ts", "lib/storage/atomic-file.ts", "lib/storage/fsync.ts", "lib/storage/make-folders.ts"],
+    node: true,
+  },
   "net/transport": { from: ["core", "net/auth"], node: true },
   "net/http": { from: ["core"] },
   "net/listener": { from: ["core", "net/auth", "net/http", ...PACING], node: true },
@@ -57,7 +60,7 @@ const layers = {
     from: ["core", "net/auth", "lib/net/http/frame-budget.ts", "lib/runtime/install-command.ts", "lib/storage/atomic-file.ts"],
     node: true,
   },
-  "api/http": { from: ["core", "api/commands", "net/auth", "net/http", "net/listener", ...PACING], node: true },
+  "api/http": { from: ["core", "api/commands", "net/auth", "net/http", "net/listener", "lib/runtime/suggest.ts", ...PACING], node: true },
   "api/commands": { from: ["core", "lib/runtime/install-command.ts", ...PACING], node: true },
   "api/redis": { from: ["core", "api/commands", "lib/net/auth/loopback.ts", ...PACING], typesFrom: ["net/listener"], node: true },
   "api/grpc": { from: ["core", "api/http", "api/commands", "net/http", "net/listener", ...PACING], node: true },
@@ -71,6 +74,7 @@ const layers = {
       "lib/core/json/json.ts",
       "lib/core/json/text.ts",
       "lib/core/partitions/hash-slot.ts",
+      "lib/core/secrets.ts",
       "lib/runtime/unknown-options.ts",
     ],
     typesFrom: ["core"],
@@ -121,6 +125,8 @@ const layers = {
       ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
       ...["lib/core/data/binary-keys.ts", "lib/core/collections/stream-records.ts", "lib/core/json/json-parts.ts"],
       "lib/runtime/suggest.ts",
+      "lib/runtime/text-file.ts",
+      ...["lib/core/secrets.ts", "lib/core/data/layout.ts"],
       // Backup files are read and written on the machine that runs the command.
       ...[
         "lib/storage/backup/backup-format.ts",
@@ -164,6 +170,8 @@ const libraries = {
   "@bufbuild/protobuf": "lib/api/grpc/",
   "@connectrpc/connect": "lib/api/grpc/",
   "@connectrpc/connect-node": "lib/api/grpc/server.ts",
+  dotenv: "cmd/cli/env-file.ts",
+  "@exodus/bytes": ["lib/client/formats/encoding.ts", "lib/runtime/text-file.ts"],
   papaparse: "lib/client/formats/csv/rows.ts",
   "prom-client": "lib/runtime/metrics.ts",
 };

@@ -9,9 +9,10 @@ import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { defineCommand, runCommand, type CommandDef } from "citty";
 import { HELP_FLAG } from "./cli/arguments.ts";
 import type { Command, Terminal } from "./cli/command.ts";
-import { doubtsAboutVariables, loadEnvFiles } from "./cli/env-file.ts";
-import { environmentName, readVariable, unknownVariables } from "./cli/environment.ts";
+import { loadEnvFiles } from "./cli/env-file.ts";
+import { environmentName, flagMeantBy, readVariable, unknownVariables } from "./cli/environment.ts";
 import { ConcordError } from "../lib/core/errors.ts";
+import { withoutSecrets } from "../lib/core/secrets.ts";
 import { fileError, systemError } from "../lib/core/system-errors.ts";
 import { flushLines, writeLine } from "../lib/runtime/log-queue.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "./cli/exit.ts";
@@ -106,7 +107,7 @@ function subCommand(name: string, description: string, load: () => Promise<Comma
       for (const stream of [stdout, stderr])
         stream.on("error", (error: Error) => SERVERS.includes(name) || onOutputError(name, stream, error));
       const command = await load();
-      await warnOfUnknownVariables(command, SERVERS.includes(name));
+      await checkVariables(command, SERVERS.includes(name), args._);
       exitCode = await command.run(args._, terminal);
     },
   });
@@ -132,7 +133,7 @@ function exitWith(error: ConcordError): never {
 
 async function main(words: readonly string[]): Promise<void> {
   const flagsInFiles = words.some((word) => /^--?env-file/.test(word)) ? await flagsOf(words) : [];
-  const argv = loadEnvFiles(words, env, (warning) => stderr.write(`warning: ${warning}\n`), flagsInFiles);
+  const argv = loadEnvFiles(words, env, flagsInFiles);
   const [first, ...rest] = argv;
   // Other stores are started without arguments, and take their settings from these variables.
   if (first === undefined && (Boolean(env["NODE_ID"]) || words.length > 0)) return dispatch("serve", []);
@@ -185,14 +186,20 @@ async function dispatch(name: string, argv: readonly string[]): Promise<void> {
 /**
  * Warns about CONCORD_ variables that match no flag, which are usually typos. A variable may belong to another command, and checking that
  * loads all commands. So a short-lived command checks only the variables that resemble its own flags.
+ *
+ * Platforms add variables too, so a node refuses only a name that spells one of its unset flags: it might start without its tokens or data.
  */
-async function warnOfUnknownVariables({ flags }: Command, isServer: boolean): Promise<void> {
-  if (isServer) for (const doubt of doubtsAboutVariables(env, flags)) stderr.write(`${prefix}: ${doubt}\n`);
+async function checkVariables({ flags }: Command, isServer: boolean, argv: readonly string[]): Promise<void> {
   const known = [...flags, "node"];
   const suspects = (): string[] =>
     unknownVariables(env, known).filter((name) => isServer || suggest(name.replace("CONCORD_", ""), flags) !== undefined);
   for (const [, load] of Object.values(COMMANDS)) if (suspects().length > 0) known.push(...(await load()).flags);
+  const typed = argv.map((word) => /^--?(?:no-)?([\w-]+)/.exec(word)?.[1]);
+  const unset = flags.filter((flag) => !typed.includes(flag) && readVariable(env, environmentName(flag)) === undefined);
   for (const name of suspects()) {
+    const meant = isServer && /^(?!tcp:|udp:)./.test(env[name]!) ? flagMeantBy(name, unset) : undefined;
+    if (meant !== undefined)
+      throw usageFailure(`the variable ${name} sets nothing; for the flag --${meant}, write ${environmentName(meant)}`);
     const near = suggest(name, known.map(environmentName));
     stderr.write(
       `${prefix}: the variable ${name} belongs to no flag and is ignored${near === undefined ? "" : `; did you mean ${near}?`}\n`,
@@ -218,7 +225,7 @@ function rootHelp(output: Terminal["stdout"]): Promise<string> {
 function report(error: unknown): void {
   const fail = (code: number, message: string): void => {
     exitCode = code;
-    const line = `${createPaint(stderr)("red", `${prefix}:`)} ${printable(message, { keepLines: true })}\n`;
+    const line = `${createPaint(stderr)("red", `${prefix}:`)} ${printable(maskingArguments(message), { keepLines: true })}\n`;
     if (isLogBlocked) writeLine(stderr, line);
     else stderr.write(line);
   };
@@ -229,6 +236,13 @@ function report(error: unknown): void {
   if (native !== undefined) return fail(EXIT.storage, native);
   const explained = error instanceof ConcordError ? systemError(error.cause) && error : systemError(error);
   return explained === undefined ? fail(EXIT.bug, `internal error: ${stack}`) : report(filesFailure(explained));
+}
+
+/** Any message may quote an argument, such as a URL that was taken for a file or a command. */
+function maskingArguments(message: string): string {
+  const urls = process.argv.flatMap((word) => /[a-z]+:\/\/.*/is.exec(word)?.[0] ?? []);
+  const spellings = urls.flatMap((url) => [url, JSON.stringify(url).slice(1, -1)]);
+  return spellings.reduce((text, url) => text.replaceAll(url, () => withoutSecrets(url)), message);
 }
 
 /** Explains why lmdb, the only package with native code, did not load. */

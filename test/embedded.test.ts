@@ -20,7 +20,7 @@ const DRIVEN = {
 } as const;
 
 async function embed(t: ExecutionContext, options: EmbedOptions = {}): Promise<EmbeddedNode> {
-  const node = await createNode({ ...DRIVEN, timeoutMs: 2_000, ...options });
+  const node = await createNode({ ...DRIVEN, timeoutMs: 2_000, memory: options.folder === undefined, ...options });
   t.teardown(() => node.stop());
   return node;
 }
@@ -235,13 +235,13 @@ test("with a cluster key, peers sign their requests through the program's server
 });
 
 test("invalid options are rejected", async (t) => {
-  await t.throwsAsync(createNode({ ...DRIVEN, peers: ["http://localhost:1"] }), {
+  await t.throwsAsync(createNode({ ...DRIVEN, memory: true, peers: ["http://localhost:1"] }), {
     code: "invalid",
     message: /needs the address at which they reach it/,
   });
-  await t.throwsAsync(createNode({ ...DRIVEN, address: "localhost:3000/kv" }), { code: "invalid" });
-  await t.throwsAsync(createNode({ ...DRIVEN, name: "" }), { code: "invalid" });
-  await t.throwsAsync(createNode({ ...DRIVEN, tokenFile: "none" }), { code: "invalid", message: /cluster key/ });
+  await t.throwsAsync(createNode({ ...DRIVEN, memory: true, address: "localhost:3000/kv" }), { code: "invalid" });
+  await t.throwsAsync(createNode({ ...DRIVEN, memory: true, name: "" }), { code: "invalid" });
+  await t.throwsAsync(createNode({ ...DRIVEN, memory: true, tokenFile: "none" }), { code: "invalid", message: /cluster key/ });
 });
 
 test("without a key, only local clients are served, and a server that hides the client's address is rejected", async (t) => {

@@ -56,7 +56,7 @@ await typed.patch("user", { town: "London" });
 
 test("a node of the package runs scripts, and serves a /client.d.ts that compiles on its own", async (t) => {
   const program = `
-    const node = await (await import("concord")).createNode();
+    const node = await (await import("concord")).createNode({ memory: true });
     console.log("//", String(await node.command("EVAL 'return 6 * 7' 0")));
     console.log(await (await node.fetch(new Request("http://localhost/client.d.ts"))).text());
     await node.stop();`;

@@ -84,6 +84,10 @@ export function checkValue(source: string, { type, valueHint = "" }: ArgDef, val
   if (!PATH_HINT.test(valueHint)) return value;
   if (/[\x00-\x1f\x7f]/.test(value))
     throw usageFailure(`${source}=${JSON.stringify(value)} is not a valid path: it contains a control character`);
+  // systemd and Docker keep a comment behind a value, and no settings file expands a variable. The path would name a new, empty folder.
+  const stray = source.startsWith("--") ? undefined : /\s#|\$[{A-Z_]|^["'`]/.exec(value)?.[0];
+  if (stray !== undefined)
+    throw usageFailure(`${source} contains ${JSON.stringify(stray)}; write the full path, without a comment, $NAME or an open quote`);
   // Shells do not expand a ~ after `=`.
   return value.replace(/^~(?=\/|$)/, homedir());
 }

@@ -51,8 +51,6 @@ export interface CommandOptions<T extends ArgsDef> extends ArgumentRules {
   readonly otherVariables?: ((env: Environment, isGiven: (flag: string) => boolean) => Readonly<Record<string, OtherValue>>) | undefined;
   /** Flags that are never read from a variable: a variable meant for another command could make this command delete data. */
   readonly typed?: readonly string[] | undefined;
-  /** Flags whose empty value discards something. An empty variable is often an accident, so it counts as not set. */
-  readonly typedIfEmpty?: readonly string[] | undefined;
   run(values: Values<T>, terminal: Terminal, sources: Sources): Promise<number>;
 }
 
@@ -108,7 +106,6 @@ function parse<T extends ArgsDef>(argv: readonly string[], options: CommandOptio
     const { variable, value } = own.value === undefined ? (others[flag] ?? own) : own;
     const isOverruled = typed.has(flag) || conflicts.some((pair) => pair.includes(flag) && pair.some((one) => isOn(one, typed)));
     if (value === undefined || isOverruled || options.typed?.includes(flag) === true) continue;
-    if (value === "" && options.typedIfEmpty?.includes(flag) === true) continue;
     fromEnvironment.set(flag, checkValue(variable, args[flag]!, value));
     sources.set(flag, variable);
   }

@@ -18,8 +18,18 @@ function isFromKubernetes(variable: string, value: string): boolean {
   return /^(?:SERVICE_(?:HOST|PORT)|PORT_[0-9])/.test(name) || (name === "PORT" && /^(?:tcp|udp):/.test(value));
 }
 
-/** The CONCORD_ variables that belong to none of these flags. */
+/** The variables that start with CONCORD_, in any spelling, and belong to none of these flags. */
 export function unknownVariables(env: Environment, flags: readonly string[]): string[] {
   const known = flags.map(environmentName);
-  return Object.keys(env).filter((name) => name.startsWith("CONCORD_") && !known.includes(name) && readVariable(env, name) !== undefined);
+  return Object.keys(env).filter((name) => /^concord[_.-]/i.test(name) && !known.includes(name) && readVariable(env, name) !== undefined);
+}
+
+/** The flag that a name spells in another way than its variable does, such as `tokenFile`, `CONCORD_TOKENS_FILE` or `CONCORD_DATA_DIR`. */
+export function flagMeantBy(name: string, flags: readonly string[]): string | undefined {
+  const lettersOf = (text: string): string =>
+    text
+      .toLowerCase()
+      .replace(/^-*concord|[^a-z\d]|s/g, "")
+      .replace(/(?<=.)(?:file|path|dir)$/, "");
+  return flags.find((flag) => lettersOf(flag) === lettersOf(name));
 }

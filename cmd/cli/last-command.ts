@@ -1,4 +1,5 @@
 /** Remembers in a data folder the flags that opened it, so that a bare `concord` can say how to open it again. */
+import { withoutSecrets } from "../../lib/core/secrets.ts";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { MARKER_FILE } from "../../lib/storage/folder.ts";
@@ -15,7 +16,7 @@ export function rememberCommand(folder: string, command: string, values: Readonl
   // A recovery is for one start, and a broker's URL may hold a password.
   const flags = [...sources.keys()].filter((flag) => flag !== "agree-recover");
   const words = flags.map((flag) => (values[flag] === true ? `--${flag}` : `--${flag}=${String(values[flag])}`));
-  const line = ["concord", command, ...words.map((word) => shellWord(word.replace(/\/\/.*@/, "//USER:PASSWORD@")))].join(" ");
+  const line = ["concord", command, ...words.map((word) => shellWord(word.replace(/[a-z]+:\/\/.*/is, withoutSecrets)))].join(" ");
   try {
     writeFileSync(join(folder, COMMAND_FILE), line, { mode: 0o600 });
   } catch {

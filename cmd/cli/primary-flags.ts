@@ -14,7 +14,7 @@ export const PRIMARY_ARGS = {
     type: "string",
     valueHint: "node1,node2,node3",
     description:
-      "The nodes, by --id, of which a majority elects the primary and holds each write, so that there are never two primaries. Implies --primary. Use the same list on all nodes. The data folder keeps the list, and an empty --voters= drops it.",
+      "The nodes, by --id, of which a majority elects the primary and holds each write, so that there are never two primaries. Implies --primary. Use the same list on all nodes. The data folder keeps the list, and --voters=none drops it.",
   },
   failover: {
     type: "string",
@@ -43,8 +43,9 @@ export function readPrimary(
 }
 
 function readVoters(text: string | undefined, allNodes: readonly string[] | undefined): readonly string[] | undefined {
-  if (text === undefined || text === "false") return undefined;
-  if (text !== "true") return text === "" ? [] : text.split(",").map((name) => name.trim());
+  // An empty list often comes from a variable that is not set.
+  if (text === undefined || text === "" || text === "false") return undefined;
+  if (text !== "true") return text === "none" ? [] : text.split(",").map((name) => name.trim());
   if (allNodes === undefined) throw usageFailure("--voters must list the nodes by their --id, such as node1,node2,node3");
   return allNodes;
 }
@@ -54,7 +55,7 @@ export function primaryFlags({ primary = false, voters, failoverMs }: PrimarySet
   const isImplied = primary === true && voters !== undefined && voters.length > 0;
   return [
     ...(primary === false || isImplied ? [] : [primary === true ? "--primary" : `--primary=${primary}`]),
-    ...(voters === undefined ? [] : [`--voters=${voters.join(",")}`]),
+    ...(voters === undefined ? [] : [`--voters=${voters.join(",") || "none"}`]),
     ...(failoverMs === undefined ? [] : [`--failover=${failoverMs / 1_000}`]),
   ];
 }

@@ -1,4 +1,5 @@
 /** Parses and validates flag values. Each error message shows a valid example. */
+import { withoutSecrets } from "../../lib/core/secrets.ts";
 import { isIP } from "node:net";
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
 import { parsePolicyRule, type PolicyRule } from "../../lib/core/policy/names.ts";
@@ -73,7 +74,7 @@ function rejectUrl(flag: string, text: string): never {
   const near = suggestUrl(text);
   const advice = near === undefined ? "such as http://localhost:8002" : `did you mean ${near}?`;
   // Hide any credentials before the @.
-  throw usageFailure(`--${flag}: ${quoted(text.replace(/\/\/.*@/s, "//…@"))} is not the URL of a node; ${advice}`);
+  throw usageFailure(`--${flag}: ${quoted(withoutSecrets(text))} is not the URL of a node; ${advice}`);
 }
 
 /** Parses a comma-separated list, which may be empty. */

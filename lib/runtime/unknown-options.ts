@@ -1,29 +1,20 @@
-/** Warns of options that the public API does not know. They are no error, because programs spread their own settings into ours. */
+/** Finds options that the public API does not know. A call that went on without one might overwrite a key, or keep its data in memory. */
 import { suggest } from "./suggest.ts";
 
-/** Names from the command line and from HTTP, which no spelling leads from. */
-const SYNONYMS = new Map(Object.entries({ data: "folder", dir: "folder", pingfreq: "pingEveryMs", w: "copies", r: "copies" }));
+/** Names from the command line, from HTTP and from other libraries, which no spelling leads from. */
+const SYNONYMS = new Map(
+  Object.entries({
+    ...{ data: "folder", dir: "folder", pingfreq: "pingEveryMs", w: "copies", r: "copies", db: "database" },
+    ...{ ifNotExists: "ifAbsent", nx: "ifAbsent", pattern: "match", base: "prefix", expiresInMs: "ttlMs" },
+  }),
+);
 
-/** A program may pass its data by mistake, with ever new names. */
-const WARNINGS_MAX = 100;
-
-const warned = new Set<string>();
-
-/** `call` is the function that got the options. Each of its unknown names is reported once per process. */
-export function warnOfUnknownOptions(call: string, options: unknown, known: readonly string[]): void {
-  if (typeof options !== "object" || options === null) return;
-  for (const [name, value] of Object.entries(options)) {
-    if (known.includes(name) || value === undefined) continue;
-    warnOnce(`${call} ignores the option ${JSON.stringify(name)}`, () => {
-      const nearest = suggest(SYNONYMS.get(name) ?? name, known);
-      return nearest === undefined ? `its options are ${known.join(", ")}` : `did you mean "${nearest}"?`;
-    });
-  }
-}
-
-export function warnOnce(problem: string, advice: () => string): void {
-  if (warned.has(problem) || warned.size >= WARNINGS_MAX) return;
-  warned.add(problem);
-  // eslint-disable-next-line no-console -- a client has no log, and a node's may be silent
-  console.warn(`concord: ${problem}; ${advice()}`);
+/** The message for the first unknown option that has a value. `call` is the function that got the options. */
+export function unknownOptionError(call: string, options: unknown, known: readonly string[]): string | undefined {
+  if (typeof options !== "object" || options === null) return undefined;
+  const [name] = Object.entries(options).find(([one, value]) => value !== undefined && !known.includes(one)) ?? [];
+  if (name === undefined) return undefined;
+  const nearest = suggest(SYNONYMS.get(name) ?? name.slice(0, 60), known);
+  const fix = nearest === undefined ? `its options are ${known.join(", ")}` : `did you mean "${nearest}"?`;
+  return `${call} has no option ${JSON.stringify(name.slice(0, 60))}; ${fix}`;
 }

@@ -8,10 +8,9 @@
  */
 import { createMounted, type Mounted } from "../api/http/mounted.ts";
 import { ConcordError } from "../core/errors.ts";
-import { warnOfUnknownOptions } from "../runtime/unknown-options.ts";
 import { peersOf, startOn, type RunningNode } from "./serve.ts";
 import { openAccess } from "./access.ts";
-import { baseUrl, checkNodeOptions, NODE_OPTIONS, type NodeOptions } from "./options.ts";
+import { baseUrl, checkNodeOptions, checkOptionNames, NODE_OPTIONS, type NodeOptions } from "./options.ts";
 
 export interface EmbedOptions extends Omit<NodeOptions, "tls" | "peers"> {
   /** The base URL of the host server including the mount path, such as http://localhost:3000/kv. Required if the node has peers. */
@@ -43,7 +42,7 @@ export function createNode(given: EmbedOptions = {}): Promise<EmbeddedNode> {
 /** `frozenMs`: see StartContext. */
 export async function createNodeAt(frozenMs: number | undefined, given: EmbedOptions): Promise<EmbeddedNode> {
   const options = { ...given, peers: given.peers ?? [] };
-  warnOfUnknownOptions("createNode", given, NODE_OPTIONS);
+  checkOptionNames("createNode", given, NODE_OPTIONS);
   checkNodeOptions(options);
   if (options.peers.length + (options.join?.length ?? 0) > 0 && options.address === undefined) {
     const message = "a node with peers needs the address at which they reach it: the URL of your server including the mount path";

@@ -196,3 +196,35 @@ test("JSON without a newline, binary data and an empty file survive a round trip
     t.deepEqual(readFileSync(join(folder, "back")), bytes, name);
   }
 });
+
+test("a node does not start with a variable that misspells an unset flag, or with a path that was not expanded", async (t) => {
+  const refusals = [
+    [{ CONCORD_TOKENS_FILE: "tokens" }, /CONCORD_TOKENS_FILE sets nothing; for the flag --token-file, write CONCORD_TOKEN_FILE/],
+    [{ concord_token_file: "tokens" }, /write CONCORD_TOKEN_FILE/],
+    [{ CONCORD_DATA: "/vol # disk" }, /CONCORD_DATA contains " #"/],
+    [{ CONCORD_DATA: "$HOME/store" }, /CONCORD_DATA contains "\$H"/],
+  ] as const;
+  for (const [env, message] of refusals) {
+    const { code, stderr } = await shell(`${concord} serve --port=0 --peers=`, env);
+    t.is(code, 2);
+    t.regex(stderr, message);
+  }
+  const service = { CONCORD_PORT: "tcp://10.0.0.1:8001", CONCORD_SERVICE_HOST: "10.0.0.1", CONCORD_DATA_PORT: "tcp://10.0.0.1:1" };
+  const harmless = { ...service, CONCORD_NAME: "/app/concord", CONCORD_LOCK: "job", CONCORD_TOKEN: "", CONCORD_PEERS_FILE: "x" };
+  t.regex((await shell(`${concord} serve --port=x --peers=`, harmless)).stderr, /--port must be/);
+});
+
+test("no message shows the password or the token in an address", async (t) => {
+  const lines = [
+    "serve --port=0 --memory --join=me:PW@host:1",
+    "get k '--node=http://host:1?token=PW'",
+    "import redis://:PW@host",
+    "import https://me:PW@host/file.csv",
+    "status http://me:PW@host",
+  ];
+  for (const line of lines) {
+    const { code, stderr } = await shell(`${concord} ${line}`);
+    t.not(code, 0);
+    t.regex(stderr, /^(?!.*PW).*…/s, line);
+  }
+});

@@ -96,7 +96,14 @@ export class Scene {
 
   /** Starts a node that a page takes for granted, in this process. */
   async node(documentedPort: number, options: Partial<ServeOptions> = {}): Promise<RunningNode> {
-    const node = await startNode({ port: this.port(documentedPort), peers: [], pingEveryMs: 1_000, log: { silent: true }, ...options });
+    const node = await startNode({
+      port: this.port(documentedPort),
+      peers: [],
+      pingEveryMs: 1_000,
+      log: { silent: true },
+      memory: (options.folder ?? options.storage) === undefined,
+      ...options,
+    });
     this.#t.teardown(() => node.stop());
     return node;
   }

@@ -21,7 +21,7 @@ test("absent nodes are not equal, and a wrong mode is named", async (t) => {
   const run = async (command: string) => (await clone.run(`WAIT_SECONDS=6 sh examples/${command} 2>&1; echo $?`)).join("\n");
   t.regex(await run(`same-hash.sh ${port} ${port + 1}`), /^Gave up.*curl: \(7\).*\n1$/s);
   t.regex(await run(`mode.sh ${port} default`), /No node answers.*\n1$/);
-  const node = await startNode({ port, peers: [], log: { silent: true } });
+  const node = await startNode({ memory: true, port, peers: [], log: { silent: true } });
   t.teardown(() => node.stop());
   t.is(await run(`mode.sh ${port} default`), "0");
   t.regex(await run(`mode.sh ${port} primary`), /mode "default", but this lesson needs "primary".*\n1$/s);

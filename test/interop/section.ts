@@ -50,7 +50,7 @@ export async function load<T>(name: string): Promise<T> {
 
 /** By default a single in-memory node on a free port. */
 export function startServer(options: Partial<ServeOptions> = {}): Promise<RunningNode> {
-  return startNode({ port: 0, peers: [], log: { silent: true }, ...options });
+  return startNode({ port: 0, peers: [], log: { silent: true }, memory: (options.folder ?? options.storage) === undefined, ...options });
 }
 
 /** Only catches a hang: a busy machine is many times slower than an idle one. */

@@ -1,6 +1,6 @@
 /** The public API as plain JavaScript calls it. This file needs its own process, because it replaces `console.warn`. */
 import { inspect } from "node:util";
-import test, { type ExecutionContext } from "ava";
+import test from "ava";
 import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
 import type { OPTIONS } from "../../lib/client/sdk/connection.ts";
 import { concordDriver } from "../../lib/client/adapters/unstorage.ts";
@@ -92,7 +92,6 @@ const CALLS: readonly (readonly [method: string, args: readonly unknown[]])[] = 
 ];
 
 longTest("no call stops a node or its peer, or stores what an export cannot carry", async (t) => {
-  warningsOf(t);
   const nodes = (await startCluster(t, 2, { tuning: { pingEveryMs: 1_000, copiesTimeoutMs: 50 } })) as [TestNode, TestNode];
   const [node, peer] = nodes;
   const ticker = setInterval(() => nodes.forEach((one) => one.tick()), 50);
@@ -154,33 +153,32 @@ test("the client sends the bytes that it was given, and refuses a missing key", 
   await t.throwsAsync(store.put(undefined as never, 1), { code: "invalid", message: "the key must be a string, got undefined" });
 });
 
-function warningsOf(t: ExecutionContext): string[] {
-  const warnings: string[] = [];
-  const { warn } = console;
-  console.warn = (text: string) => void warnings.push(text);
-  t.teardown(() => void (console.warn = warn));
-  return warnings;
-}
+test("an unknown option is refused with the nearest real one, and nothing is written", async (t) => {
+  const { url, kv } = await startTestNode(t, { unset: undefined } as Partial<ServeOptions>);
+  const store = connect(url);
+  const rejects = (call: Promise<unknown>, message: RegExp) => t.throwsAsync(call, { code: "invalid", message });
+  const throws = (call: () => unknown, message: RegExp) => t.throws(call, { code: "invalid", message });
+  await rejects(startTestNode(t, { data: "x" } as Partial<ServeOptions>), /^startNode has no option "data"; did you mean "folder"\?$/);
+  await rejects(createNode({ foldr: "x" } as EmbedOptions), /did you mean "folder"/);
+  for (const options of [{}, { folder: undefined }, { folder: "x", memory: true }]) await rejects(createNode(options), /either a folder/);
+  await rejects(kv.write([{ key: "k", value: Buffer.from("1"), ttl: 5 } as KvOperation]), /an operation of write .* "ttlMs"/);
+  await rejects(kv.write([{ key: "k", value: Buffer.from("1") }], { w: 2 } as object), /did you mean "copies"/);
+  for (const view of [store, store.database(1), store.session()]) await rejects(view.put("k", 1, { ttl: 5 } as object), /"ttlMs"/);
+  await rejects(store.put("k", 1, { ifNotExists: true } as object), /did you mean "ifAbsent"/);
+  await rejects(store.put("k", 1, 60_000 as never), /third argument of put .* ttlMs/);
+  await rejects(store.putMany([{ key: "k", value: 1, ttl: 5 } as never]), /an entry of putMany/);
+  throws(() => store.list({ pattern: "k*" } as object), /did you mean "match"/);
+  throws(() => connect({ nodes: [url], ...{ db: 3 } }), /did you mean "database"/);
+  for (const target of [{ nodes: [url] }, { store }]) throws(() => concordDriver({ ...target, ...{ base: "a" } }), /did you mean "prefix"/);
+  t.is(kv.status().keys, 0);
+  t.deepEqual(await Promise.all(["k", "l"].map(store.get.bind(store) as (key: string) => Promise<unknown>)), [undefined, undefined]);
+});
 
-test("an unknown option gets one warning, which names the nearest real one", async (t) => {
-  const warnings = warningsOf(t);
-  const { url, kv } = await startTestNode(t, { data: "somewhere", unset: undefined } as Partial<ServeOptions>);
-  await (await createNode({ log: { silent: true }, foldr: "x" } as EmbedOptions)).stop();
-  await kv.write([{ key: "k", value: Buffer.from("1"), ttl: 5 } as KvOperation], { w: 2 } as object);
-  const store = connect({ nodes: [url], ...{ timeout: 1 } });
-  for (const view of [store, store.database(1), store.session()]) await view.put("k", 1, { ttl: 5 } as object);
-  await store.putMany([{ key: "k", value: 1, ttl: 5 } as never], { ttlMs: 5 } as object);
-  concordDriver({ nodes: [url], prefix: "p/" });
-  t.deepEqual(warnings, [
-    'concord: startNode ignores the option "data"; did you mean "folder"?',
-    'concord: createNode ignores the option "foldr"; did you mean "folder"?',
-    'concord: an operation of write ignores the option "ttl"; did you mean "ttlMs"?',
-    'concord: write ignores the option "w"; did you mean "copies"?',
-    'concord: connect ignores the option "timeout"; did you mean "timeoutMs"?',
-    'concord: put ignores the option "ttl"; did you mean "ttlMs"?',
-    'concord: putMany ignores the option "ttlMs"; its options are signal, copies',
-    'concord: an entry of putMany ignores the option "ttl"; did you mean "ttlMs"?',
-  ]);
+test("a mount of unstorage gives its items a TTL, unless they have their own", async (t) => {
+  const { url, kv } = await startTestNode(t);
+  const driver = concordDriver({ nodes: [url], prefix: "", ttl: 600, driver: "concord/unstorage" });
+  await Promise.all([driver.setItem("usual", "1", {}), driver.setItem("lasting", "1", { ttl: 0 })]);
+  t.deepEqual([kv.get("usual")!.expiresAtMs > 0, kv.get("lasting")!.expiresAtMs], [true, 0]);
 });
 
 /** A real option that a list lacks would get a warning. The type checker then names it here. */

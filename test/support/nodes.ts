@@ -26,7 +26,13 @@ export function logInto(lines: string[]): Log {
 /** A node with the product's own timers. */
 export async function startTimedNode(t: Teardown, options: Partial<ServeOptions> = {}): Promise<TestNode> {
   const lines: string[] = [];
-  const node = await startNode({ port: 0, peers: [], log: logInto(lines), ...options });
+  const node = await startNode({
+    port: 0,
+    peers: [],
+    log: logInto(lines),
+    memory: (options.folder ?? options.storage) === undefined,
+    ...options,
+  });
   const testNode = { ...node, lines };
   started.add(testNode);
   t.teardown(() => node.stop().finally(() => started.delete(testNode)));

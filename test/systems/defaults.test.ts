@@ -89,10 +89,10 @@ test("--env-file: later files override earlier ones, the environment overrides b
   writeFileSync(first, "\uFEFFA=1\r\nB=1\r\nC=1\r\n");
   writeFileSync(second, "export B='two words' # a comment\n");
   const env = { C: "own" };
-  const rest = loadEnvFiles([`--env-file=${first}`, "lock", "-env-file", second, "--", "--env-file=other"], env, t.fail);
+  const rest = loadEnvFiles([`--env-file=${first}`, "lock", "-env-file", second, "--", "--env-file=other"], env);
   t.deepEqual([rest, env], [["lock", "--", "--env-file=other"], { A: "1", B: "two words", C: "own" }]);
-  t.throws(() => loadEnvFiles([`--env-file=${folder}`], {}, t.fail), { message: /cannot be read: it is a folder$/ });
-  t.throws(() => loadEnvFiles(["--env-file"], {}, t.fail), { message: /needs a value/ });
+  t.throws(() => loadEnvFiles([`--env-file=${folder}`], {}), { message: /cannot be read: it is a folder$/ });
+  t.throws(() => loadEnvFiles(["--env-file"], {}), { message: /needs a value/ });
 });
 
 test("--primary takes an optional name, and --failover requires it", async (t) => {

@@ -81,7 +81,7 @@ export async function run(seeds: Seeds): Promise<DamageFigures> {
 /** Fills two nodes with the same data and stops one. Its folder is the original for the damaged copies. */
 async function startPeer(folder: string): Promise<RunningNode> {
   const common = { port: 0, log: LOG, pingEveryMs: 50, timeoutMs: 2_000, tuning: { jitterMs: 0 } };
-  const peer = await startNode({ ...common, name: "b", peers: [] });
+  const peer = await startNode({ ...common, name: "b", memory: true, peers: [] });
   const node = await startNode({ ...common, name: "a", folder, peers: [peer.address] });
   await fill(node);
   await until("the two nodes to converge", () => peer.kv.hash() === node.kv.hash(), [node]);

@@ -7,6 +7,7 @@ import { startNode } from "../../lib/index.ts";
 
 const { values } = parseArgs({ options: { port: { type: "string" } }, strict: false });
 const node = await startNode({
+  memory: true,
   port: Number(values.port),
   name: "node",
   peers: [],

@@ -554,7 +554,7 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
 });
 
 test.serial("the page works under a mount path, at every width, in light and dark mode", async (t) => {
-  const node = await createNode({ log: { silent: true } });
+  const node = await createNode({ memory: true, log: { silent: true } });
   t.teardown(() => node.stop());
   await node.kv.write([{ key: "meeting", value: Buffer.from('{"at":"nine"}') }]);
   const server = createServer((incoming, outgoing) => {

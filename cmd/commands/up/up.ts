@@ -112,7 +112,6 @@ export const up = createCommand({
   },
   conflicts: [["data", "memory"]],
   lists: ["merge"],
-  typedIfEmpty: ["voters"],
   examples: [
     ["concord up", "start three nodes on ports 8001 to 8003"],
     ["npm start -- --nodes=5 --port=9001", "in a clone: start five nodes on ports 9001 to 9005 (npm needs the --)"],

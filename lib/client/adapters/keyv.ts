@@ -8,6 +8,7 @@
  * Do not add that method: Keyv 6 would then assume that the store handles namespaces, and would mix their keys.
  */
 import { connect } from "../sdk/connect.ts";
+import { checkOptionNames } from "../sdk/connection.ts";
 import type { ConnectOptions } from "../sdk/types.ts";
 import { nameOf, readValues, removeAll, removeKeys, writeValues, type AdaptedClient } from "./shared.ts";
 
@@ -36,7 +37,9 @@ export class KeyvConcord {
   readonly #prefix: string;
 
   /** Accepts a base URL, the options for `connect`, or an existing connection. */
-  constructor(store: string | ConnectOptions | AdaptedClient, { prefix = "keyv/" }: KeyvConcordOptions = {}) {
+  constructor(store: string | ConnectOptions | AdaptedClient, options: KeyvConcordOptions = {}) {
+    checkOptionNames("KeyvConcord", options, ["prefix"]);
+    const { prefix = "keyv/" } = options;
     this.#store = typeof store === "string" || "nodes" in store ? connect(store) : store;
     this.#prefix = prefix;
     // Keyv 5 enables iteration only for dialects and URLs that it knows. Naming Redis is safe, because Keyv only calls `iterator`.

@@ -5,12 +5,15 @@
  * string, which is stored as text. JSON written by other clients is returned parsed.
  */
 import { connect } from "../sdk/connect.ts";
+import { checkOptionNames, CONNECT_OPTIONS } from "../sdk/connection.ts";
 import type { ConnectOptions, LiveWatchOptions } from "../sdk/types.ts";
 import { nameOf, readValues, removeAll, type AdaptedClient } from "./shared.ts";
 
 export type ConcordDriverOptions = (ConnectOptions | { readonly store: AdaptedClient }) & {
   /** Prepended to every key. Default: `"unstorage/"`. */
   readonly prefix?: string;
+  /** The seconds after which items expire, unless they have their own `ttl`. 0 means never, which is the default. */
+  readonly ttl?: number;
   /** Ignored. Nitro passes the whole mount, with the name of its driver. */
   readonly driver?: string;
 };
@@ -30,10 +33,11 @@ function itemOf(value: unknown): Value {
 
 /** Creates an unstorage driver from the options for `connect`, or from an existing connection passed as `store`. */
 export function concordDriver(options: ConcordDriverOptions) {
-  const { prefix = "unstorage/", driver: _driver, ...target } = options;
+  checkOptionNames("concordDriver", options, ["prefix", "ttl", "driver", ...("store" in options ? ["store"] : CONNECT_OPTIONS)]);
+  const { prefix = "unstorage/", ttl: usualTtl = 0, driver: _driver, ...target } = options;
   const store: AdaptedClient = "store" in target ? target.store : connect(target);
-  const put = async (key: string, value: unknown, contentType: string | undefined, { ttl }: ItemOptions = {}): Promise<void> => {
-    const expiry = ttl === undefined ? {} : { ttlMs: ttl * 1000 };
+  const put = async (key: string, value: unknown, contentType: string | undefined, { ttl = usualTtl }: ItemOptions = {}): Promise<void> => {
+    const expiry = ttl === 0 ? {} : { ttlMs: ttl * 1000 };
     await store.put(await nameOf(prefix + key), value, { ...expiry, ...(contentType === undefined ? {} : { contentType }) });
   };
   return {

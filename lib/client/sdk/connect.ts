@@ -4,8 +4,8 @@
  *   const store = connect("http://localhost:8001");
  *   await store.put("hello", "world");
  */
-import { warnOfUnknownOptions } from "../../runtime/unknown-options.ts";
-import { createConnection } from "./connection.ts";
+import { withoutSecrets } from "../../core/secrets.ts";
+import { checkOptionNames, CONNECT_OPTIONS, createConnection } from "./connection.ts";
 import { ClientError } from "./error.ts";
 import { goingToHolders } from "./holders.ts";
 import { createNodes } from "./nodes.ts";
@@ -100,7 +100,7 @@ export function connect(target: ConnectOptions & { readonly json: "text" }): Con
 export function connect<S = Record<string, unknown>>(target: string | ConnectOptions): Connection<S>;
 export function connect(target: string | ConnectOptions): unknown {
   const options = typeof target === "string" ? { nodes: [target] } : target;
-  warnOfUnknownOptions("connect", options, ["nodes", "token", "database", "timeoutMs", "fetch", "direct", "json", "text", "closeSignal"]);
+  checkOptionNames("connect", options, CONNECT_OPTIONS);
   const { nodes: addresses, token, timeoutMs = TIMEOUT_MS, json = "parsed", text = "bytes", direct = !isBrowser() } = options;
   if (addresses.length === 0 || addresses.length > NODES_MAX) {
     throw new ClientError("invalid", `expected 1 to ${NODES_MAX} nodes, got ${addresses.length}`);
@@ -123,7 +123,7 @@ export function connect(target: string | ConnectOptions): unknown {
 function parseBaseUrl(address: string): string {
   const url = URL.canParse(address) ? new URL(address) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol) || url.search !== "" || url.hash !== "" || url.username !== "") {
-    const shown = JSON.stringify(address.replace(/\/\/.*@/s, "//…@"));
+    const shown = JSON.stringify(withoutSecrets(address));
     throw new ClientError("invalid", `${shown} is not the base URL of a node, such as http://localhost:8001`);
   }
   return url.origin + url.pathname.replace(/\/$/, "");

@@ -8,6 +8,7 @@
 import { closeSync, fstatSync, openSync, readFileSync, statSync, type Stats } from "node:fs";
 import { ConcordError } from "../../core/errors.ts";
 import { fileError } from "../../core/system-errors.ts";
+import { textOfFile } from "../../runtime/text-file.ts";
 
 /** Enough for hundreds of tokens or a long certificate chain. */
 const FILE_BYTES_MAX = 256 * 1024;
@@ -30,7 +31,7 @@ export function readTextFile(path: string, what: string, readers: Readers): stri
     if (readers === "owner" && othersHaveAccess(stats, 0o022)) {
       throw invalid(`${what} ${path} can be changed by other users: run chmod 600 ${path}`);
     }
-    return readFileSync(file, "utf8");
+    return textOfFile(readFileSync(file), `${what} ${path}`);
   } finally {
     closeSync(file);
   }
@@ -38,7 +39,7 @@ export function readTextFile(path: string, what: string, readers: Readers): stri
 
 /** Returns the non-empty lines with their numbers, without # comments. */
 export function linesOf(text: string): { readonly number: number; readonly text: string }[] {
-  const lines = text.replace(/^\ufeff/, "").split(/\r?\n/);
+  const lines = text.split(/\r?\n/);
   return lines.map((line, i) => ({ number: i + 1, text: line.replace(/(^|\s)#.*$/, "").trim() })).filter((line) => line.text !== "");
 }
 

@@ -6,6 +6,7 @@
  *
  * The path becomes a prefix for all topics, so that several clusters can share a broker. Messages never show the credentials before the @.
  */
+import { withoutSecrets } from "../../core/secrets.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { ConcordError } from "../../core/errors.ts";
 
@@ -66,7 +67,7 @@ function decoded(part: string, input: string): string {
 }
 
 function invalidUrl(input: string): ConcordError {
-  const text = input.replace(/^([a-z]*:?\/\/)?.*@/is, (_, scheme = "") => `${scheme}…@`);
+  const text = withoutSecrets(input);
   const advice = /^[\w.-]+(:\d+)?$/.test(text) ? `write mqtt://${text}` : "write mqtt://localhost:1883, or embedded";
   const encoding = text === input ? "" : `; in a name or password write %40 for @, %2F for /, and so on`;
   return invalid(`${JSON.stringify(text)} is not the URL of a broker: ${advice}${encoding}`);

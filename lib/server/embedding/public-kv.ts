@@ -10,7 +10,7 @@ import type { Collection } from "../../core/interface/collections.ts";
 import type { Kv, KvEvent, KvOperation, KvReceipt, KvValue, KvWriteOptions } from "../../core/interface/kv.ts";
 import type { ClusterKv } from "../../core/routing/cluster-kv.ts";
 import { keepValue } from "../../core/routing/kept-pages.ts";
-import { warnOfUnknownOptions } from "../../runtime/unknown-options.ts";
+import { checkOptionNames } from "../options.ts";
 import { operationSchema } from "./operation-schema.ts";
 
 const bytes = v.pipe(
@@ -83,7 +83,7 @@ function ownedEvent(event: KvEvent): KvEvent {
 }
 
 function known<T>(call: string, options: T, names: readonly string[]): T {
-  warnOfUnknownOptions(call, options, names);
+  checkOptionNames(call, options, names);
   // The node's loop computes with it.
   checked("copies", v.nullish(v.union([v.number(), v.string()], "must be a number")), (options as KvWriteOptions | undefined)?.copies);
   return options;

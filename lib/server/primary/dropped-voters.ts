@@ -21,8 +21,8 @@ interface DroppedGuard extends NodePart {
 }
 
 const REFUSAL =
-  "this node was started with an empty --voters=, but a peer still has voters. Restart it with the cluster's --voters=NAMES. " +
-  "To turn voters off, stop all nodes before you start any with --voters=";
+  "this node was started with --voters=none, but a peer still has voters. Restart it with the cluster's --voters=NAMES. " +
+  "To turn voters off, stop all nodes before you start any with --voters=none";
 
 const refuse = (): Promise<never> => Promise.reject(new ConcordError("unavailable", REFUSAL));
 const REFUSING: Source = { read: refuse, write: refuse, list: refuse, count: refuse, conflicts: refuse, why: refuse, holders: refuse };

@@ -55,7 +55,7 @@ export async function openVoters(folder: string, storage: Storage, options: Node
       `${folder} is partitioned, and voters need all keys on each node: remove --voters, or import the data into a new cluster`,
     );
   if (options.copies !== undefined)
-    throw invalid(`${folder} has voters, which need all keys on each node: remove --copies, or drop the voters with --voters=`);
+    throw invalid(`${folder} has voters, which need all keys on each node: remove --copies, or drop the voters with --voters=none`);
   if (names.length % 2 === 0) log.write("warn", evenNumberWarning(names.length));
   if (stored === "lost") log.write("warn", `${VOTERS_FILE} is missing or damaged. This node does not count until it has caught up`);
 

@@ -48,7 +48,7 @@ test("watches over HTTP/2 and on an embedded node have the same limit, and an en
   streams[0]!.destroy();
   await until("a place is free", async () => (await request("GET", "/status")).json.watches.open === 1);
 
-  const embedded = await createNode({ clientsMax: 2 });
+  const embedded = await createNode({ memory: true, clientsMax: 2 });
   t.teardown(() => embedded.stop());
   const ask = () => embedded.fetch(new Request("http://localhost/v1/watch"));
   const first = await ask();

@@ -132,7 +132,7 @@ test("an allowed origin must be in the form that browsers send", async (t) => {
 });
 
 test("an embedded node has the same checks, except for the program's own requests", async (t) => {
-  const node = await createNode({ address: "http://localhost:3000/kv", allowOrigins: [APP] });
+  const node = await createNode({ memory: true, address: "http://localhost:3000/kv", allowOrigins: [APP] });
   t.teardown(() => node.stop());
   const app = new Hono();
   app.route("/kv", node.app);

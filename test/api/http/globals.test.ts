@@ -5,7 +5,7 @@ import { startTestNode } from "../../support/nodes.ts";
 import { satisfying } from "../../support/explained.ts";
 
 test("a node leaves the global Request and Response unchanged", async (t) => {
-  const own = await createNode();
+  const own = await createNode({ memory: true });
   t.teardown(() => own.stop());
   const { url } = await startTestNode(t);
   const answer = await fetch(`${url}/ping`);

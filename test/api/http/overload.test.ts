@@ -107,7 +107,7 @@ const READS = [
 
 longTest("unread large responses are limited on every route, and the rest get 503 with Retry-After", async (t) => {
   // A plain Node server, because the node's own listener disconnects stalled readers and would free the budget during the test.
-  const { kv, listener, stop } = await createNode({ valueBytesMax: 8 * MIB });
+  const { kv, listener, stop } = await createNode({ memory: true, valueBytesMax: 8 * MIB });
   const server = createServer(listener).listen(0, "127.0.0.1");
   t.teardown(() => server.close().closeAllConnections());
   t.teardown(() => stop());

@@ -31,6 +31,7 @@ export async function createConcord(t: Teardown): Promise<System> {
   const [linkA, linkB] = [links[0].port, links[1].port];
   const start = (name: string, port: number, link: number, peer: number): Promise<RunningNode> =>
     startNode({
+      memory: true,
       name,
       port,
       address: `http://localhost:${link}`,

@@ -168,10 +168,18 @@ test("deleteMany refuses what it would misread, in either argument", async (t) =
   const { store } = await start(t);
   await store.putMany(["log/1", "order/1"].map((key) => ({ key, value: 1 })));
   const range = { prefix: "log/" };
-  for (const [name, value] of Object.entries({ end: null, match: null, dryRun: true, pattern: "*", database: 3 })) {
+  for (const [name, value] of Object.entries({
+    end: null,
+    match: false,
+    start: undefined,
+    limit: "1",
+    dryRun: true,
+    pattern: "*",
+    database: 3,
+  })) {
     const refusal = { code: "invalid", message: new RegExp(name) };
     await t.throwsAsync(store.deleteMany({ ...range, [name]: value }), refusal);
-    await t.throwsAsync(store.session().deleteMany(range, { [name]: value }), refusal);
+    await t.throwsAsync(store.session().deleteMany(range, { [name]: value ?? null }), refusal);
   }
   await t.throwsAsync(store.deleteMany(["log/1"], { dryRun: true } as never), { code: "invalid" });
   await t.throwsAsync(store.database(3).deleteMany({ ...range, database: 0 } as never), { code: "invalid" });

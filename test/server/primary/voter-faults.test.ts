@@ -126,7 +126,7 @@ test.serial("the last voter is sent to the manual, whose steps make it serve all
   await Promise.all([a.end("SIGKILL"), b.end("SIGKILL")]);
   await doctorSays(c, /follow "The majority is permanently lost"/);
   await c.end("SIGTERM");
-  const alone = await new NodeProcess(t, c.port, { ...c.options, flags: ["--cluster=faults", "--primary", "--voters="] }).start();
+  const alone = await new NodeProcess(t, c.port, { ...c.options, flags: ["--cluster=faults", "--primary", "--voters=none"] }).start();
   await waitFor("the survivor to lead", async () => (await runCommand(primary, [c.name, at(alone)])).exitCode === 0, { nodes: [alone] });
   for (const { name } of [a, b]) t.like(await runCommand(forget, [name, at(alone)]), { exitCode: 0 });
   t.is(await ask(t, alone, "DBSIZE"), ":500");

@@ -195,7 +195,7 @@ test.serial("the survivor goes on after the majority is gone for good, and gets 
   t.regex(await ask(t, survivor, "GET k"), /^-READONLY .*no majority/);
 
   await survivor.end("SIGTERM");
-  await survivor.start({ extra: ["--voters=", "--primary"] });
+  await survivor.start({ extra: ["--voters=none", "--primary"] });
   t.like(await runCommand(primary, [survivor.name, at(survivor)]), { exitCode: 0 });
   t.is(await ask(t, survivor, "APPEND k +more"), ":9");
   for (const { name } of gone) t.like(await runCommand(forget, [name, at(survivor)]), { exitCode: 0 });

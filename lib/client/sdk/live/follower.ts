@@ -4,7 +4,6 @@
  * The watch opens first, and then the keys are listed on the watched node. So the watch reports every change that the listing could miss,
  * and a key that it has reported is skipped in the listing. Both run at once, because only a watch that is read leaves a failed node.
  */
-import { warnOnce } from "../../../runtime/unknown-options.ts";
 import { ClientError } from "../error.ts";
 import { listKeys } from "../list.ts";
 import { statusOf, type Nodes } from "../nodes.ts";
@@ -12,6 +11,9 @@ import { onAbort, pause } from "../signals.ts";
 import type { Calls, Change, KeyEvent, LiveWatch, LiveWatchOptions, WatchState } from "../types.ts";
 import { backoffMs, isFinal, type OpenWatch } from "../watch.ts";
 import type { WatchCall } from "./shared-watch.ts";
+
+/** The load balancers that a warning has named. */
+const warned = new Set<string>();
 
 export interface FollowerDeps extends Pick<Calls<Record<string, unknown>>, "read"> {
   readonly nodes: Nodes;
@@ -177,7 +179,9 @@ function atRun(nodes: Nodes, run: string, load: Load): Nodes {
     if (isWatched(reply)) return reply;
     load.isFromOther = true;
     const problem = `a mirror may be outdated, because ${reply.node} has sent its watch and its listing to different nodes`;
-    warnOnce(problem, () => "make the load balancer keep each client on one node");
+    // eslint-disable-next-line no-console -- a client has no log
+    if (!warned.has(reply.node)) console.warn(`concord: ${problem}; make the load balancer keep each client on one node`);
+    warned.add(reply.node);
     return reply;
   };
   return { ...nodes, request };

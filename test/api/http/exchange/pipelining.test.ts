@@ -163,6 +163,7 @@ test("pipelined requests give the same responses and data as sequential ones", a
 
 test("pipelining works for a node mounted in another server", async (t) => {
   const node = await createNode({
+    memory: true,
     address: "http://localhost:1/kv",
     log: { silent: true },
     createTicker: () => ({ stop: () => undefined }),

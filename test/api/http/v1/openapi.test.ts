@@ -98,7 +98,7 @@ test("the document states access rights, the base path, and optional bodies", as
   const { json } = await send(guarded.url, "GET", "/openapi.json", { headers: { authorization: `Bearer ${READ_TOKEN}` } });
   t.deepEqual((json as OpenApi).paths["/v1/kv/{key}"]!["put"]!.security, [{ token: ["rw"] }]);
 
-  const mounted = await createNode({ address: "http://localhost:3000/kv", log: { silent: true } });
+  const mounted = await createNode({ memory: true, address: "http://localhost:3000/kv", log: { silent: true } });
   t.teardown(() => mounted.stop());
   const within = (await (await mounted.fetch(new Request("http://inside/kv/openapi.json"))).json()) as OpenApi;
   t.deepEqual(within.servers, [{ url: "/kv" }]);
