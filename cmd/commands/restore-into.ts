@@ -15,15 +15,18 @@ import { decode } from "../../lib/client/formats/encoding.ts";
 import { linesOf } from "../../lib/client/formats/lines.ts";
 import { parseLine } from "../../lib/client/formats/pairs.ts";
 import { EXPORTED_CHARS_MAX, isRecord } from "../../lib/client/formats/records.ts";
+import { keyToBytes } from "../../lib/core/data/layout.ts";
 import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../lib/core/data/reserved-keys.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
+import type { RingReport } from "../../lib/core/interface/ring-status.ts";
+import { partitionOf } from "../../lib/core/partitions/slots.ts";
 import { parsePolicyRule } from "../../lib/core/policy/names.ts";
 import { createNodeAt, type EmbeddedNode } from "../../lib/server/embedded.ts";
-import type { MemberRow } from "../../lib/server/members.ts";
 import type { BackupReport } from "../../lib/storage/backup/contents.ts";
 import { restoreBackup, type RestoreOptions } from "../../lib/storage/backup/restore.ts";
-import { filesFailure } from "../cli/exit.ts";
+import { filesFailure, usageFailure } from "../cli/exit.ts";
 import type { Progress } from "./files/progress.ts";
+import { exportedLines, splitLines } from "./files/export-lines.ts";
 import { WAITING } from "./files/load-parts.ts";
 import { createLoader, type Tally } from "./files/load.ts";
 import { Deadlines } from "./restore-deadlines.ts";
@@ -35,6 +38,10 @@ export interface RestoreInto extends Pick<RestoreOptions, "file" | "input" | "st
   readonly match?: KeyPattern | undefined;
   /** By default 0 with a prefix or a pattern, and otherwise all. */
   readonly database?: number | undefined;
+  /** Only the keys that the node reports as lost. */
+  readonly onlyLost?: boolean;
+  /** Only the keys of these partitions. */
+  readonly partitions?: readonly number[] | undefined;
   /** Also restore keys that have a different value now. */
   readonly overwrites: boolean;
   /** Also restore what has expired since the backup, with the time that it had left. */
@@ -51,13 +58,6 @@ export interface RestoredKeys extends Tally {
   readonly expired: number;
   /** Set if no key matched: the backup's number of keys, by database. */
   readonly held?: Readonly<Record<string, number>>;
-}
-
-/** A restored key is a new write, so it merges with those that an absent member has not sent yet. Voters discard such writes. */
-export async function absentMembers(client: Client): Promise<string[]> {
-  if ((await client.status()).primary?.voters !== undefined) return [];
-  const { members = [] } = JSON.parse((await client.request("GET", "/v1/members")).text) as { readonly members?: readonly MemberRow[] };
-  return members.filter(({ state }) => state !== "up").map(({ name, addresses, id }) => name || (addresses[0] ?? id));
 }
 
 export async function restoreInto(client: Client, options: RestoreInto): Promise<RestoredKeys & { readonly backup: BackupReport }> {
@@ -92,11 +92,41 @@ interface OpenBackup {
   readonly ageMs: () => number;
 }
 
+/** Any other missing key may have been deleted since the backup. `starts`: the prefixes that are restored. */
+async function filterOf(client: Client, options: RestoreInto, starts: readonly string[]): Promise<(key: string) => boolean> {
+  const { match, onlyLost, partitions, onWait } = options;
+  const lost = new Set<string>();
+  for (const start of onlyLost === true ? starts : [])
+    for await (const { bytes } of exportedLines(client, start, true, onWait))
+      for (const line of splitLines(bytes)) if (WAITING.test(line)) lost.add((JSON.parse(line) as { readonly key: string }).key);
+  const count = partitions === undefined ? 0 : await partitionCount(client, partitions);
+  return (key) =>
+    match?.matches(splitDatabase(key).key) !== false &&
+    (onlyLost !== true || lost.has(key)) &&
+    partitions?.includes(partitionOf(keyToBytes(key), count)) !== false;
+}
+
+async function partitionCount(client: Client, wanted: readonly number[]): Promise<number> {
+  if ((await client.status()).partitions === undefined) throw usageFailure("--partitions needs a ring, and this node is in none");
+  const { length } = (JSON.parse((await client.request("GET", "/v1/ring")).text) as RingReport).partitions;
+  if (wanted.some((one) => one >= length)) throw usageFailure(`--partitions must be from 0 to ${length - 1} on this ring`);
+  return length;
+}
+
 async function copyKeys({ node, keys, ageMs }: OpenBackup, client: Client, options: RestoreInto): Promise<RestoredKeys> {
-  const { prefix, match, database, overwrites, revives, dryRun = false, stopping, onKeys, onWait, onProgress } = options;
+  const { prefix, match, database, overwrites, revives, onlyLost = false, dryRun = false, stopping, onKeys, onWait, onProgress } = options;
   const deadlines = overwrites ? new Deadlines(client, dryRun) : undefined;
   const listeners = { onKeys, onWait, onEqual: deadlines?.restore.bind(deadlines) };
-  const loader = createLoader({ client, hasFailover: false, dryRun, onlyNew: !overwrites, keys: undefined, list: true, ...listeners });
+  const loader = createLoader({
+    client,
+    hasFailover: false,
+    dryRun,
+    onlyNew: !overwrites,
+    onlyLost,
+    keys: undefined,
+    list: true,
+    ...listeners,
+  });
   const get = async (path: string): Promise<Response> => {
     const response = await node.fetch(new Request(`http://localhost/v1/${path}`));
     if (response.status !== 200) throw new Error(`the restored node failed to export: ${await response.text()}`);
@@ -105,6 +135,7 @@ async function copyKeys({ node, keys, ageMs }: OpenBackup, client: Client, optio
   const starts = (prefix === "" && match ? match.prefixes : [prefix]).map((start) => databasePrefix(database ?? 0) + start);
   // The empty prefix covers only database 0.
   if (prefix === "" && match === undefined && database === undefined) starts.push(OTHER_DATABASES);
+  const isWanted = await filterOf(client, options, starts);
   let number = 0;
   let matched = 0;
   let expired = 0;
@@ -114,7 +145,7 @@ async function copyKeys({ node, keys, ageMs }: OpenBackup, client: Client, optio
       stopping.throwIfAborted();
       // Skip values that were already lost to disk damage when the backup was made.
       const intact = lines.filter((line) => !WAITING.test(line)).map((line) => parseLine(line, ++number));
-      const chosen = intact.filter(({ key = "" }) => match?.matches(splitDatabase(key).key) !== false);
+      const chosen = intact.filter(({ key = "" }) => isWanted(key));
       const left = chosen.map((record) => aged(record, ageMs(), revives));
       for (const record of left) if (record !== undefined && isRecord(record)) deadlines?.note(record);
       const gone = chosen.filter((_, at) => left[at] === undefined).map(({ key }) => key!);
@@ -126,7 +157,7 @@ async function copyKeys({ node, keys, ageMs }: OpenBackup, client: Client, optio
     }
   }
   const tally = { ...(await loader.end()), expired };
-  if (matched > 0) return tally;
+  if (matched > 0 || onlyLost || options.partitions !== undefined) return tally;
   const { databases } = (await (await get("count?db=all")).json()) as Counted;
   return { ...tally, held: databases };
 }

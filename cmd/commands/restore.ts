@@ -5,13 +5,14 @@ import type { BackupReport } from "../../lib/storage/backup/contents.ts";
 import { CLIENT_FLAGS, databaseIn, withClient } from "../cli/client.ts";
 import { createCommand, type Sources, type Terminal, type Values } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "../cli/exit.ts";
-import { doubtsAbout, warnOfScope } from "../cli/scope-warnings.ts";
+import { checkMembersPresent, checkScope, IGNORE_ABSENT } from "../cli/scope.ts";
 import { namesStream } from "./files/target.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
 import { createProgress, type Progress } from "./files/progress.ts";
 import { printable } from "../cli/terminal.ts";
 import type { RestoreInto } from "./restore-into.ts";
 import { createRestoreReport } from "./restore-report.ts";
+import { readPartitionList } from "./ring.ts";
 import { counted } from "./status.ts";
 
 const args = {
@@ -34,6 +35,8 @@ const args = {
     valueHint: "3",
     description: "With --node: only this database. Default: 0 with --prefix or --match, else all.",
   },
+  lost: { type: "boolean", description: "With --node: only the keys that a damaged disk has lost. No deleted key returns." },
+  partitions: { type: "string", valueHint: "7,12-15", description: "With --node: only the keys of these partitions of a ring." },
   expired: { type: "boolean", description: "With --node: also restores what has expired, with the time that it had left in the backup." },
   list: { type: "boolean", description: "With --node: prints each key to restore, overwrite or skip, and each that has expired." },
   overwrite: { type: "boolean", description: "With --node: also restores keys whose value or TTL has changed since the backup." },
@@ -41,13 +44,11 @@ const args = {
     type: "boolean",
     description: "Only checks the backup. With --node: counts the keys that would be restored, without writing.",
   },
+  "ignore-absent": IGNORE_ABSENT,
   "token-file": CLIENT_FLAGS["token-file"],
   "tls-ca": CLIENT_FLAGS["tls-ca"],
   json: { type: "boolean", description: "Prints the result as JSON." },
 } as const;
-
-const UNSENT_WRITES =
-  "Writes that are only there may count twice, or conflict with the restored keys. Bring every member back first, and let it catch up";
 
 export const restore = createCommand({
   name: "restore",
@@ -66,13 +67,14 @@ export const restore = createCommand({
   ],
   args,
   unless: { data: ["node", "dry-run"] },
-  typed: ["data", "share", "node", "prefix", "match", "database", "expired", "list", "overwrite"],
+  typed: ["data", "share", "node", "prefix", "match", "database", "expired", "list", "overwrite", "lost", "partitions", "ignore-absent"],
   conflicts: [
     ["data", "node"],
     ["share", "node"],
     ["data", "prefix"],
     ["data", "overwrite"],
     ["data", "dry-run"],
+    ["lost", "overwrite"],
   ],
   examples: [
     ["concord restore monday.backup --dry-run", "check a backup"],
@@ -82,12 +84,13 @@ export const restore = createCommand({
     ["concord restore monday.backup --node=http://localhost:8001 --prefix=user/", "bring back deleted keys under user/ on all nodes"],
     ["concord restore monday.backup --node=http://localhost:8001 --database=3 --dry-run --list", "see what would return to database 3"],
     ["concord restore monday.backup --node=http://localhost:8001 --match=user:1 --overwrite", "roll one key back"],
+    ["concord restore monday.backup --node=http://localhost:8001 --lost", "bring back what that node's disk has lost"],
     ["concord restore data/node1-damaged --data=data/node1", "rescue the intact keys of a damaged folder"],
   ],
   async run(flags, terminal, sources) {
     const { file, data, share, node, "dry-run": dryRun, json } = flags;
     const { stdin, stdout, stderr } = terminal;
-    const ofKeys = ["match", "database", "expired", "list"].find((flag) => sources.has(flag));
+    const ofKeys = ["match", "database", "expired", "list", "lost", "partitions"].find((flag) => sources.has(flag));
     if (node === undefined && ofKeys !== undefined) throw usageFailure(`--${ofKeys} needs --node, such as --node=http://localhost:8001`);
     if (data === "" && node === undefined && !dryRun) throw usageFailure("--data must be the name of a folder");
     const isStdin = await namesStream(file, stdin);
@@ -127,19 +130,27 @@ async function intoCluster(
   terminal: Terminal,
   sources: Sources,
 ): Promise<number> {
-  const { prefix = "", match, database, overwrite, expired, list, json, "dry-run": dryRun } = flags;
+  const { prefix = "", match, database, overwrite, expired, lost, list, json, "dry-run": dryRun } = flags;
   const scope = { prefix, database: databaseIn(database), match: await readPattern(match) };
-  const { absentMembers, restoreInto } = await import("./restore-into.ts");
-  const absent = await withClient({ ...flags, database: undefined }, absentMembers);
-  const doubts = overwrite ? doubtsAbout({ prefix, match, database }, sources, terminal) : [];
-  if (absent.length > 0) doubts.push(`no contact with ${absent.join(", ")}. ${UNSENT_WRITES}`);
-  await warnOfScope("restore", doubts, !dryRun, terminal);
+  const partitions = flags.partitions === undefined ? undefined : readPartitionList("partitions", flags.partitions);
+  if (overwrite) checkScope({ prefix, match, database }, sources, terminal);
+  if (!dryRun && !flags["ignore-absent"]) await withClient({ ...flags, database: undefined }, checkMembersPresent);
+  const { restoreInto } = await import("./restore-into.ts");
   const report = createRestoreReport(terminal.stdout, { json, list, dryRun });
   const onKeys: typeof report.onKeys = (outcome, keys) => {
     if (list || json) progress.clear();
     return report.onKeys(outcome, keys);
   };
-  const options = { ...scope, overwrites: overwrite, revives: expired, dryRun, onKeys, onWait: progress.logWait };
+  const options = {
+    ...scope,
+    onlyLost: lost,
+    partitions,
+    overwrites: overwrite,
+    revives: expired,
+    dryRun,
+    onKeys,
+    onWait: progress.logWait,
+  };
   const restored = await untilInterrupted("run the same command again to continue", (stopping) =>
     withClient({ ...flags, database: undefined }, (client) => restoreInto(client, { ...sourceOf(stopping), ...options })),
   ).finally(progress.clear);

@@ -63,15 +63,17 @@ function changeOf(copies: string | undefined, lost: string | undefined): { reado
     return { path: `/v1/ring/copies?copies=${count}`, done: `each key is now kept on ${counted(count, "node")}` };
   }
   if (lost === undefined) return undefined;
-  const partitions = readPartitionList(lost);
-  return { path: `/v1/ring/lost?partitions=${partitions.join(",")}`, done: `declared lost, and served again: ${rangesText(partitions)}` };
+  const partitions = readPartitionList("lost", lost);
+  const refill = `to refill them from a backup, run concord restore FILE --node=URL --partitions=${partitions.join(",")}`;
+  const done = `declared lost, and served again: ${rangesText(partitions)}\n${refill}`;
+  return { path: `/v1/ring/lost?partitions=${partitions.join(",")}`, done };
 }
 
-function readPartitionList(text: string): number[] {
+export function readPartitionList(flag: string, text: string): number[] {
   return text.split(",").flatMap((part) => {
     const [, first, last = first] = /^\s*(\d{1,3})(?:-(\d{1,3}))?\s*$/.exec(part) ?? [];
     if (first === undefined || Number(last) < Number(first))
-      throw usageFailure(`--lost must be numbers of partitions, such as 7,12-15, not ${JSON.stringify(text)}`);
+      throw usageFailure(`--${flag} must be numbers of partitions, such as 7,12-15, not ${JSON.stringify(text)}`);
     return Array.from({ length: Number(last) - Number(first) + 1 }, (_, at) => Number(first) + at);
   });
 }

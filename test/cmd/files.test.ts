@@ -93,8 +93,8 @@ test("a truncated or unreadable file or pipe is refused before the first write",
   for (const [name, text, why] of [
     ["book.xlsx", "PK\u0003\u0004x", /save the sheet as CSV/],
     ["monday.backup", "Concord backup 1\n", /use concord restore/],
-    ["picture.png", Buffer.from("\x89PNG\r\n\x1a\n\0\0\0\rIHDR\0\0\x02\0\0\0\x01\0\x08\x06", "latin1"), /is not text/],
-    ["old.txt", Buffer.from("M\x9fller", "latin1"), /with --encoding/],
+    ["picture.png", Buffer.from("\x89PNG\r\n\x1a\n\0\0\0\rIHDR\0\0\x02\0\0\0\x01\0\x08\x06", "latin1"), /is not valid UTF-8/],
+    ["old.txt", Buffer.from("M\x9fller", "latin1"), /--encoding=windows-1252/],
     ["empty", "", /the file is empty/],
   ] as const) {
     writeFileSync(join(folder, name), text);
@@ -321,7 +321,7 @@ test("warnings are counted on standard error and in --json; --text avoids the co
   t.deepEqual(held(), { a: '"TRUE"', b: '"FALSE"', c: '"3"' });
 });
 
-test.serial("the node refuses text that UTF-8 cannot hold and a huge key, and names members that it ignores", async (t) => {
+test.serial("the node refuses text that UTF-8 cannot hold, a huge key, and a member that would have no effect", async (t) => {
   const { run, held } = await start(t);
   const records = [
     '{"key":"a","value":"\\ud800","contentType":"text/plain"}',
@@ -329,8 +329,8 @@ test.serial("the node refuses text that UTF-8 cannot hold and a huge key, and na
     '{"key":"b","value":{"x":1},"fieldTtls":{"x":5}}',
   ];
   const { exitCode, stderr } = await run(["import", "-"], { stdin: records.join("\n") });
-  t.deepEqual([exitCode, held()], [1, { b: '{"x":1}' }]);
-  t.regex(stderr, /not imported: fieldTtls\n.*line 1, key "a": .*surrogate.*\n.*line 2, key "kkk/);
+  t.deepEqual([exitCode, held()], [1, {}]);
+  t.regex(stderr, /line 1, key "a": .*surrogate.*\n.*line 2, key "kkk.*\n.*line 3, key "b": "fieldTtls" needs/);
 });
 
 test("a named pipe is read once and imported whole", async (t) => {
@@ -376,4 +376,26 @@ test("backup, restore, export and import work in pipes, with their messages on s
   t.regex(readFileSync(join(home, "log"), "utf8"), /^first\na=1\nb=1\n$/);
   const restored = await Promise.all(["piped", "substituted"].map((name) => startTestNode(t, { folder: join(home, name) })));
   for (const { kv } of [other, ...restored]) t.is(kv.hash(), node.kv.hash());
+});
+
+test("an export or import that leaves out a key or an attachment exits with 1, after all else is done", async (t) => {
+  const { run, held } = await start(t);
+  const binary = '{"key":"logo","value":"/w==","encoding":"base64","contentType":"image/png"}';
+  await run(["import", "-"], { stdin: `{"key":"a","value":1,"ttl":600}\n${binary}` });
+  t.like(await run(["export", "--format=json", "--prefix=a"]), { exitCode: 0 }, "a lost TTL is routine");
+  const { exitCode, bytes } = await run(["export", "--format=json"]);
+  t.deepEqual([exitCode, JSON.parse(bytes.toString())], [1, { a: 1 }]);
+  const stdin = '{"total_rows":1,"offset":0,"rows":[{"id":"d","key":"d","doc":{"_id":"d","_rev":"1-a","n":2,"_attachments":{}}}]}';
+  t.like(await run(["import", "-"], { stdin }), { exitCode: 1 });
+  t.like(held(), { d: '{"n":2}' });
+});
+
+test("a CSV export quotes each text, and disarms a formula behind a semicolon or a line break", async (t) => {
+  const { run, held } = await start(t);
+  await run(["import", "-"], { stdin: JSON.stringify({ a: "a;=1+1;'-b\n@c", b: "01234", c: 5, d: ["x;=1"] }) });
+  const [before, { bytes }] = [held(), await run(["export", "--format=csv"])];
+  const rows = [`"a","a;'=1+1;''-b\n'@c","text"`, '"b","01234","text"', '"c",5,"json"', `"d","[""x;'=1""]","json"`];
+  t.deepEqual(bytes.toString().split("\r\n").slice(1, -1), rows);
+  t.regex((await run(["import", "-"], { stdin: bytes })).bytes.toString(), /^0 new, 0 changed, 4 equal/);
+  t.deepEqual(held(), before);
 });

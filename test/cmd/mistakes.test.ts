@@ -15,7 +15,6 @@ import { savePrefixes } from "../../lib/server/agreed/folder.ts";
 import { TIME_FILE } from "../../lib/server/node-time.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { hexOf } from "../support/bytes.ts";
-import { longTest } from "../support/long.ts";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { freePort } from "../support/ports.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -30,7 +29,7 @@ async function start(t: ExecutionContext, lines: readonly string[]) {
   return { home, folder, node, send, at: `--node=${node.url}`, file: join(home, "file") };
 }
 
-test("a command warns when it deletes or overwrites beyond a scope from a file, a variable or an empty flag", async (t) => {
+test("a command refuses to delete or overwrite beyond a scope from a file, a variable or an empty flag", async (t) => {
   const { node, at, file, home } = await start(t, ["SET a 1", "SET b 1", "SADD s x y", "SELECT 3", "SET job 1"]);
   const [all, saved] = [join(home, "all"), join(home, "backup")];
   await runCommand(exportCommand, [at, "--database=3", `--out=${file}`]);
@@ -39,6 +38,7 @@ test("a command warns when it deletes or overwrites beyond a scope from a file, 
   const cases = [
     [importCommand, [file, "--replace", "--database=3"], { CONCORD_DATABASE: "3" }, undefined],
     [importCommand, [all, "--replace"], { CONCORD_DATABASE: "" }, undefined],
+    [importCommand, [all, "--replace"], { CONCORD_DATABASE: "0" }, undefined],
     [importCommand, [all, "--replace"], { CONCORD_DATABASE: "3" }, "CONCORD_DATABASE is set"],
     [importCommand, [all, "--replace"], { CONCORD_PREFIX: "a" }, "CONCORD_PREFIX is set"],
     [importCommand, [all, "--replace", "--under="], {}, "--under is empty"],
@@ -48,35 +48,18 @@ test("a command warns when it deletes or overwrites beyond a scope from a file, 
     [restore, [saved, "--overwrite"], { CONCORD_MATCH: "a" }, "CONCORD_MATCH is set"],
     [del, ["--prefix=b"], { CONCORD_MATCH: "*:draft" }, "CONCORD_MATCH is set"],
     [del, ["s"], { CONCORD_MEMBER: "x" }, "CONCORD_MEMBER is set"],
-    [importCommand, [file], {}, "this export of database 3 goes into database 0; to put it back"],
-    [importCommand, [file, "--replace"], {}, "this export of database 3 replaces database 0; to put it back"],
+    [importCommand, [file], {}, "this is an export of database 3"],
+    [importCommand, [file, "--replace"], {}, "this is an export of database 3"],
   ] as const;
-  for (const [command, argv, env, warning] of cases) {
-    const { exitCode, stderr } = await runWithStreams(command, [...argv, at], { env });
-    t.deepEqual([exitCode, /warning: ([^,]*)/.exec(stderr)?.[1]], [0, warning], argv.join(" "));
+  for (const [command, argv, env, refusal] of cases) {
+    const { exitCode, failure } = await runWithStreams(command, [...argv, at], { env });
+    t.deepEqual([exitCode, failure.split(/[,;]/)[0]], refusal === undefined ? [0, ""] : [2, refusal], argv.join(" "));
   }
-  t.is(await node.command("KEYS *"), '1) "job"', "released scripts do what they did");
+  t.is(await node.command("EXISTS a b s job"), "(integer) 3");
+  await node.command("DEL b s");
+  await runCommand(importCommand, [file, "--replace", "--database=0", at]);
+  t.is(await node.command("KEYS *"), '1) "job"');
   t.true(node.lines.includes('127.0.0.1 deleted 1 key in database 0: batch "import --replace prefix="'));
-});
-
-longTest("at a terminal, such a warning counts down before the first write, except in a dry run", async (t) => {
-  const { node, at, file } = await start(t, ["SET a 1"]);
-  await writeFile(file, '{"key":"b","value":1}\n');
-  const argv = [file, "--replace", "--under=", at];
-  t.notRegex((await runCommand(importCommand, [...argv, "--dry-run"], { isTTY: true })).stdout, /Ctrl-C/);
-  const countdown: string[] = [];
-  const write = (text: string | Uint8Array): boolean => {
-    const [, left] = /starting in (\d+) s/.exec(String(text)) ?? [];
-    if (left !== undefined) countdown.push(`${left} ${node.kv.get("a") !== undefined && node.kv.get("b") === undefined}`);
-    return true;
-  };
-  const output = { isTTY: true, write };
-  await importCommand.run(argv, { stdin: process.stdin, stdout: output, stderr: output, env: {}, exit: () => undefined });
-  t.deepEqual(
-    countdown,
-    Array.from({ length: 10 }, (_, i) => `${10 - i} true`),
-  );
-  t.is(await node.command("KEYS *"), '1) "b"');
 });
 
 test("a restore aims at a database or a pattern, and says what the backup holds if nothing matches", async (t) => {
@@ -230,7 +213,12 @@ test("doctor explains a node that was once started with --copies, and the way ba
   await runCommand(backup, [file, `--node=${n2.url}`]);
   await n2.stop();
   const empty = await startTestNode(t, { ...options, folder: join(home, "empty") });
-  await runCommand(restore, [file, at, "--match=own"]);
+  await until("n2 to replace its former self", () => empty.kv.get("a") && n1.lines.some((line) => line.includes("is replaced")), [
+    n1,
+    empty,
+  ]);
+  await until("n2 to be up", () => n1.kv.status().peers.every(({ status }) => status === "alive"), [n1, empty]);
+  t.like(await runCommand(restore, [file, at, "--match=own"]), { exitCode: 0 });
   await until("n2 to have all keys", () => empty.kv.get("a") && empty.kv.get("own"), [n1, empty]);
 });
 
@@ -261,14 +249,29 @@ test("--overwrite rolls a field's changed deadline back", async (t) => {
   t.is(await run(), "0 keys restored, 1 unchanged\n");
 });
 
-test("a restore warns of a member that is away, before it writes", async (t) => {
+test("a restore, and an import of counters, are refused while a member is away", async (t) => {
   const [a, b] = await startCluster(t, 2, (at) => ({ name: "ab"[at]! }));
   const peerIs = (status: string) => until(`b to be ${status}`, () => a!.kv.status().peers[0]?.status === status, [a!]);
   await peerIs("alive");
   const [file, at] = [join(await temporaryFolder(t), "file"), `--node=${a!.url}`];
   await until("a backup", async () => (await runCommand(backup, [file, at])).exitCode === 0, [a!, b!]);
-  t.is((await runWithStreams(restore, [file, at, "--dry-run"])).stderr.includes("warning"), false);
+  const exportNow = async () => (await runWithStreams(exportCommand, [at])).bytes;
+  await a!.command("SET plain 1");
+  const plain = await exportNow();
+  await a!.command("INCRBY sales 7");
+  const counted = await exportNow();
+  await a!.command("FLUSHALL");
   await b!.stop();
   await peerIs("dead");
-  t.regex((await runCommand(restore, [file, at])).stdout, /^concord restore: warning: no contact with b\. .*may count twice/);
+  const importing = (stdin: Buffer, ...flags: string[]) => runWithStreams(importCommand, ["-", at, ...flags], { stdin });
+  for (const { exitCode, failure } of [await runWithStreams(restore, [file, at]), await importing(counted)]) {
+    t.is(exitCode, 3);
+    t.regex(failure, /^no contact with b\. .*may count twice.*--ignore-absent$/);
+  }
+  t.is(a!.kv.status().keys, 0);
+  for (const flag of ["--dry-run", "--ignore-absent"]) {
+    t.like(await runWithStreams(restore, [file, at, flag]), { exitCode: 0 });
+    t.like(await importing(counted, flag), { exitCode: 0 });
+  }
+  t.like(await importing(plain), { exitCode: 0 });
 });

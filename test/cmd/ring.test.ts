@@ -1,11 +1,17 @@
 /** The flags of a partitioned cluster, and `concord ring`. */
+import { join } from "node:path";
 import test from "ava";
 import { readRing, readZone, readZones } from "../../cmd/cli/ring-settings.ts";
+import { backup } from "../../cmd/commands/backup.ts";
+import { restore } from "../../cmd/commands/restore.ts";
 import { ring } from "../../cmd/commands/ring.ts";
+import { partitionOf } from "../../lib/core/partitions/slots.ts";
 import { rangesText } from "../../lib/web/format.ts";
 import { send } from "../support/http.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { ringReport, startRing } from "../support/rings.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { runCommand } from "./terminal.ts";
 
 async function run(...argv: string[]): Promise<string> {
   let text = "";
@@ -62,4 +68,23 @@ test("concord ring changes the copies only when the flag is typed, and explains 
   t.regex(await run(node, "--copies=1"), /^warning: Each key then has a single copy.*\neach key is now kept on 1 node\n.*1 copy of each/s);
   await t.throwsAsync(run(node, "--lost=2-3"), { message: /partition 2 is not lost/ });
   await t.throwsAsync(run(node, "--lost=3-2"), { message: /^--lost must be numbers/ });
+});
+
+test("a restore of some partitions brings back no deleted key of the others", async (t) => {
+  const [[node], file] = [await startRing(t, 1), join(await temporaryFolder(t), "backup")];
+  const [keys, at] = [Array.from({ length: 40 }, (_, n) => `schlüssel${n}`), `--node=${node!.url}`];
+  await node!.command(`MSET ${keys.join(" 1 ")} 1`);
+  await runCommand(backup, [file, at]);
+  await node!.command("FLUSHALL");
+  t.like(await runCommand(restore, [file, at, "--partitions=8"]), {
+    exitCode: 2,
+    failure: "--partitions must be from 0 to 7 on this ring",
+  });
+  t.like(await runCommand(restore, [file, at, "--partitions=2,5-6"]), { exitCode: 0 });
+  const wanted = keys.filter((key) => [2, 5, 6].includes(partitionOf(Buffer.from(key).toString("latin1"), 8)));
+  t.deepEqual(
+    keys.filter((key) => node!.kv.get(key) !== undefined),
+    wanted,
+  );
+  t.true(wanted.length > 0);
 });

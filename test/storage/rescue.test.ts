@@ -257,7 +257,7 @@ longTest("a backup supplies the lost members of large and small collections, and
   const home = await temporaryFolder(t);
   const [from, folder, file] = [join(home, "damaged"), join(home, "new"), join(home, "backup")];
   let node = await startTestNode(t, { folder: from });
-  const lines = ["ZADD ranks 1 first 2 second", "RPUSH list 1 DOOMED", "HSET sole f DOOMED", "INCRBY counter 7"];
+  const lines = ["ZADD ranks 1 first 2 second", "RPUSH list 1 DOOMED", "HSET sole f DOOMED", "INCRBY counter 7", "SET deleted 1"];
   for (const line of [...lines, `HSET large a DOOMED ${namesOf(10_500).join(" 1 ")} 1 z DOOMED`]) await node.command(line);
   await runCommand(backup, [file, `--node=${node.url}`]);
   for (const line of [`HSET large ${nameOf(10_400)} 2`, "SET counter DOOMED"]) await node.command(line);
@@ -268,7 +268,9 @@ longTest("a backup supplies the lost members of large and small collections, and
   flipName(from, memberKey("ranks", "zset", "second"), 1);
   t.is((await rescue(from, folder)).lost.size, 5);
   node = await startTestNode(t, { folder });
-  const { exitCode, stdout, failure } = await runCommand(restore, [file, `--node=${node.url}`]);
+  await node.command("DEL deleted");
+  const { exitCode, stdout, failure } = await runCommand(restore, [file, `--node=${node.url}`, "--lost"]);
+  t.is(node.kv.get("deleted"), undefined);
   t.deepEqual(node.kv.status().scrub.waitingKeys, ["list"]);
   t.deepEqual([exitCode, stdout], [3, "4 keys restored, 0 unchanged\n"]);
   t.regex(failure, /"list": the key is still damaged/);

@@ -7,7 +7,8 @@ import { databaseIn, SEVERAL_NODES, withFailoverClient } from "../../cli/client.
 import { createCommand } from "../../cli/command.ts";
 import { EXIT, usageFailure } from "../../cli/exit.ts";
 import { printableOutput } from "../../cli/terminal.ts";
-import { exportedLines, type ExportedLines } from "./export-lines.ts";
+import { splitLines, exportedLines, type ExportedLines } from "./export-lines.ts";
+import { WAITING } from "./load-parts.ts";
 import { createProgress, type Progress } from "./progress.ts";
 import { RedisWriter } from "./redis-writer.ts";
 import { namesStream, toFile, toOutput } from "./target.ts";
@@ -54,6 +55,7 @@ export const exportCommand = createCommand({
     let lost = 0;
     const hiding = new Set<string>();
     let isUnconfirmed = false;
+    let others: number | undefined;
     try {
       await withFailoverClient(connection, async (client) => {
         const total = stderr.isTTY === true ? await countKeys(client, stored + prefix) : undefined;
@@ -72,7 +74,7 @@ export const exportCommand = createCommand({
           progress.show("export", (keys += lines.count), total);
         }
         await target.write(writer.end(lost, isUnconfirmed));
-        const others = isWhole && !writer.keepsDatabases ? await countKeys(client, OTHER_DATABASES) : 0;
+        others = isWhole && !writer.keepsDatabases ? await countKeys(client, OTHER_DATABASES) : 0;
         if (others) progress.log(`warning: the databases 1 to 15 were left out (${others}); export each with --database`);
       });
       await target.finish();
@@ -91,7 +93,7 @@ export const exportCommand = createCommand({
     }
     if (isUnconfirmed) progress.log(`keys may be missing: ${UNCONFIRMED} (see concord doctor)`);
     if (lost > 0) progress.log(`${lost} keys are missing: the node's disk lost them, and no peer has sent them yet (see concord status)`);
-    return lost > 0 || isUnconfirmed ? EXIT.needsFix : EXIT.done;
+    return lost > 0 || isUnconfirmed || others || writer.hasLeftOut?.() === true ? EXIT.needsFix : EXIT.done;
   },
 });
 
@@ -104,6 +106,8 @@ interface Writer {
   add(lines: ExportedLines): string | Uint8Array;
   end(lostKeys: number, isUnconfirmed: boolean): string | Uint8Array;
   warnings(): string[];
+  /** Whether a key or a record is missing. */
+  hasLeftOut?(): boolean;
 }
 
 function createWriter(name: string, prefix: string, database: number | undefined): Writer {
@@ -133,6 +137,7 @@ function createWriter(name: string, prefix: string, database: number | undefined
         ),
       end: () => Buffer.from(redis.end(), "latin1"),
       warnings: () => describeWarnings(redis.warnings),
+      hasLeftOut: () => redis.hasLeftOut,
     };
   }
   const format = Object.hasOwn(LOSSY_FORMATS, name) ? LOSSY_FORMATS[name] : undefined;
@@ -144,6 +149,7 @@ function createWriter(name: string, prefix: string, database: number | undefined
     add: ({ bytes }) => splitLines(bytes).reduce((text, line) => text + lossy.write(line), ""),
     end: () => format.end,
     warnings: () => describeWarnings(lossy.warnings),
+    hasLeftOut: () => lossy.hasLeftOut,
   };
 }
 
@@ -167,10 +173,6 @@ function withoutPrefix(lines: ExportedLines, prefix: string): ExportedLines {
   return { bytes: Buffer.from(stripped.join("")), count: lines.count };
 }
 
-function splitLines(bytes: Buffer): string[] {
-  return bytes.toString("utf8").split("\n").slice(0, -1);
-}
-
 /** As JSON strings. */
 function keysHidingValues({ bytes }: ExportedLines): string[] {
   if (!bytes.includes('","hidden":')) return [];
@@ -181,7 +183,7 @@ function keysHidingValues({ bytes }: ExportedLines): string[] {
 function withoutLostKeys(lines: ExportedLines): ExportedLines {
   if (!lines.bytes.includes('"waiting":true}\n')) return lines;
   const all = splitLines(lines.bytes);
-  const kept = all.filter((line) => !/^\{"key":"(?:[^"\\]|\\.)*","waiting":true\}$/.test(line));
+  const kept = all.filter((line) => !WAITING.test(line));
   return { bytes: Buffer.from(kept.map((line) => `${line}\n`).join("")), count: lines.count - (all.length - kept.length) };
 }
 

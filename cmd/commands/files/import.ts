@@ -9,7 +9,7 @@ import { environmentName } from "../../cli/environment.ts";
 import { databaseIn, SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
 import { createCommand, type Sources, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
-import { doubtsAbout, warnOfScope } from "../../cli/scope-warnings.ts";
+import { checkMembersPresent, checkScope, IGNORE_ABSENT } from "../../cli/scope.ts";
 import { openFileInput, type Input } from "./input.ts";
 import { createLoader, type Tally } from "./load.ts";
 import { createProgress, type Progress } from "./progress.ts";
@@ -43,7 +43,12 @@ const args = {
   },
   "dry-run": { type: "boolean", description: "Counts new, changed and equal keys without writing." },
   format: { type: "string", valueHint: "NAME", description: `Overrides the detected format: ${FORMAT_NAMES.join(", ")}.` },
-  encoding: { type: "string", valueHint: "windows-1251", description: "Overrides the detected text encoding." },
+  encoding: {
+    type: "string",
+    valueHint: "windows-1252",
+    description: "The text's encoding, unless it has a byte order mark. Default: utf-8.",
+  },
+  "ignore-absent": IGNORE_ABSENT,
   json: { type: "boolean", description: "Prints the counts, warnings and refused records as JSON." },
   ...SEVERAL_NODES,
 } as const;
@@ -54,10 +59,10 @@ export const importCommand = createCommand({
   name: "import",
   summary: "loads keys from a file or from Redis",
   details: [
-    `Detects the encoding, gzip, and these formats: ${FORMATS.map(({ title, samples }) => `${title} (${samples.join(" or ")})`).join("; ")}.`,
+    `Detects gzip and these formats: ${FORMATS.map(({ title, samples }) => `${title} (${samples.join(" or ")})`).join("; ")}.`,
     "The whole file is checked before the first write. Then each record is stored or refused on its own. Keys that already hold the same value are not " +
       "written, so running the command again resumes an interrupted import.",
-    "Exit code 1 means that records were refused, or that --replace deleted nothing because the file is incomplete. To restore a whole node, use concord restore.",
+    "Exit code 1 means that records were refused or left out, or that --replace deleted nothing because the file is incomplete. To restore a whole node, use concord restore.",
   ],
   args,
   conflicts: [["only-new", "replace"]],
@@ -77,24 +82,24 @@ async function run(flags: Flags, terminal: Terminal, sources: Sources): Promise<
   const { prefix, under, database, replace } = flags;
   if (!prefix.startsWith(under) && !under.startsWith(prefix))
     throw usageFailure(`no key can start with both --under=${under} and --prefix=${prefix}`);
+  // Without --replace, an empty prefix touches only the keys that the file names.
+  checkScope(replace ? { prefix, under, database } : { database }, sources, terminal);
   databaseIn(flags.database);
   const progress = createProgress("import", terminal.stderr);
   let input: Input | undefined;
   try {
     const opened = (input = await openInput(flags, terminal, progress));
     progress.log(`recognised: ${opened.description}`);
-    // Without --replace, an empty prefix touches only the keys that the file names.
-    const doubts = doubtsAbout(replace ? { prefix, under, database } : { database }, sources, terminal);
     const { exportedFrom: from } = opened;
     if (from !== undefined && database === undefined)
-      doubts.push(
-        `this export of database ${from} ${replace ? "replaces" : "goes into"} database 0; to put it back, add --database=${from}`,
-      );
-    await warnOfScope("import", doubts, !flags["dry-run"] && !flags["only-new"], terminal);
-    const result = await withFailoverClient(flags, (client) => load(opened, client, flags, progress));
+      throw usageFailure(`this is an export of database ${from}; add --database=${from} to put it back, or --database=0 to move it`);
+    const result = await withFailoverClient(flags, async (client) => {
+      if (opened.mayCountTwice === true && !flags["dry-run"] && !flags["ignore-absent"]) await checkMembersPresent(client);
+      return load(opened, client, flags, progress);
+    });
     progress.clear();
     print(result, opened, flags, terminal, progress);
-    return result.refused > 0 || (flags.replace && result.incomplete !== undefined) ? EXIT.needsFix : EXIT.done;
+    return result.refused > 0 || result.hasLeftOut || (flags.replace && result.incomplete !== undefined) ? EXIT.needsFix : EXIT.done;
   } finally {
     progress.clear();
     await input?.close();
@@ -106,6 +111,7 @@ function openInput(
   terminal: Terminal,
   progress: Progress,
 ): Promise<Input> {
+  if (/^rediss?:\/\//.test(file ?? "")) throw usageFailure(`to copy a Redis server, write --from=${file}`);
   if (file === undefined && from !== undefined) return openRedis(from, database !== undefined);
   // A typed file wins over CONCORD_FROM.
   if (from !== undefined && from !== terminal.env[environmentName("from")]) throw usageFailure("give either a FILE or --from, not both");
@@ -117,6 +123,7 @@ interface Result extends Tally {
   /** Undefined without --replace. */
   readonly deleted: number | undefined;
   readonly warnings: ReadonlyMap<string, number>;
+  readonly hasLeftOut: boolean;
   /** Why the input holds only some of its source's keys. */
   readonly incomplete: string | undefined;
 }
@@ -128,11 +135,13 @@ async function load(input: Input, client: Client, flags: Flags, progress: Progre
   const loader = createLoader({ client, hasFailover: flags.node.includes(","), dryRun, onlyNew, keys, onWait: progress.logWait });
   const warnings = new Map<string, number>();
   let incomplete: string | undefined;
+  let hasLeftOut = false;
   let records = 0;
   const target = databaseIn(flags.database);
   const databases = new Set([target ?? input.database ?? 0]);
   for await (const batch of input.read({
-    warn: (message, count = 1) => {
+    warn: (message, count = 1, loss) => {
+      hasLeftOut ||= loss === "left out";
       warnings.set(message, (warnings.get(message) ?? 0) + count);
     },
     incomplete: (reason) => {
@@ -143,7 +152,7 @@ async function load(input: Input, client: Client, flags: Flags, progress: Progre
     records += batch.length;
     progress.show("import", records, input.records);
   }
-  const result = { ...(await loader.end()), warnings, incomplete };
+  const result = { ...(await loader.end()), warnings, hasLeftOut, incomplete };
   if (!replace) return { ...result, deleted: undefined };
   if (result.refused > 0 || incomplete !== undefined) return { ...result, deleted: 0 };
   if (keys!.size === 0)
@@ -171,7 +180,6 @@ function applyPrefixes(parsed: Parsed, { prefix, under }: Flags, target: number 
 function print(result: Result, { format }: Input, flags: Flags, { stdout }: Terminal, { log }: Progress): void {
   const { changed, equal, kept, deleted, repeated, refused, rejections, incomplete } = result;
   const warnings = [...result.warnings].map(([message, count]) => `${message} (${count})`);
-  if (result.ignored.size > 0) warnings.push(`unknown members were not imported: ${[...result.ignored].sort().join(", ")}`);
   // SCAN may return a key twice, with the same value.
   if (repeated > 0 && format !== "redis")
     warnings.push(`keys were repeated; the ${flags["only-new"] ? "first" : "last"} value counts (${repeated})`);

@@ -26,8 +26,6 @@ export interface Tally {
   refused: number;
   /** The first REJECTIONS_MAX, by line. */
   readonly rejections: Rejection[];
-  /** Member names that the node does not know. */
-  readonly ignored: Set<string>;
 }
 
 export interface Loader {
@@ -58,7 +56,7 @@ function withDatabase(stored: string): Pick<Rejection, "key" | "database"> {
 
 export function createLoader(options: LoadOptions): Loader {
   const { keys } = options;
-  const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, repeated: 0, refused: 0, rejections: [], ignored: new Set() };
+  const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, repeated: 0, refused: 0, rejections: [] };
   const inFlight = new Set<Promise<void>>();
   const requests = createRequests(options, () => tally.new + tally.changed + tally.equal);
   let records: ImportRecord[] = [];
@@ -81,7 +79,6 @@ export function createLoader(options: LoadOptions): Loader {
     const response = await recheckEqual(await requests.post(body, options), sent, options);
     for (const name of ["new", "changed", "equal", "kept"] as const) tally[name] += response[name];
     for (const { line, key, why } of response.refused) refuse({ line: sent[line]?.line ?? 0, key: key ?? sent[line]?.key, why });
-    for (const name of response.ignored ?? []) tally.ignored.add(name);
     const keyAt = (line: number): string => sent[line]!.key;
     for (const name of ["new", "changed", "kept"] as const) await options.onKeys?.(name, response.lines?.[name].map(keyAt) ?? []);
   };

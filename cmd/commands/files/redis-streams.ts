@@ -4,6 +4,7 @@
  * Redis claims only a record that exists, but a pending record may have been trimmed. So the groups come first: each pending id gets a
  * placeholder record and is claimed. The stream is then emptied and rewound, which leaves the pending records alone.
  */
+import type { Report } from "../../../lib/client/formats/records.ts";
 import { bytesOfJson, bytesOfText } from "../../../lib/core/collections/member-json.ts";
 import { formatStreamId, higherId, parseStreamId, type StreamId } from "../../../lib/core/collections/stream-records.ts";
 import { elementsOf, propertiesOf } from "../../../lib/core/json/json-parts.ts";
@@ -36,14 +37,14 @@ const bytesOf = (name: string): string => bytesOfText(name).toString("latin1");
 export class StreamCommands {
   readonly #key: string;
   readonly #emit: Emit;
-  readonly #warn: (message: string) => void;
+  readonly #warn: Report["warn"];
   readonly #groups = new Map<string, Group>();
   #head: Head = { lastId: "0-0", maxDeletedId: "0-0", removed: 0 };
   #records = 0;
   /** The last id that the stream in Redis has by now. Before the first record it is that of a placeholder. */
   #lastId: StreamId = 0n;
 
-  constructor(key: string, emit: Emit, warn: (message: string) => void) {
+  constructor(key: string, emit: Emit, warn: Report["warn"]) {
     this.#key = key;
     this.#emit = emit;
     this.#warn = warn;
@@ -105,7 +106,7 @@ export class StreamCommands {
     if (this.#records === 0) this.#rewind();
     const [id, fields] = propertiesOf(element)!.map(({ value }) => value) as [string, string];
     const parsed = parseStreamId(id.slice(1, -1))!;
-    if (parsed <= this.#lastId) return this.#warn("records with the same id as another in their stream were left out");
+    if (parsed <= this.#lastId) return this.#warn("records with the same id as another in their stream were left out", 1, "left out");
     this.#emit(["XADD", this.#key, id.slice(1, -1), ...elementsOf(fields)!.map((word) => bytesOfJson(word).toString("latin1"))]);
     this.#lastId = parsed;
     this.#records++;

@@ -32,6 +32,7 @@ interface Current {
 }
 
 export class RedisWriter {
+  hasLeftOut = false;
   /** For each warning: how many values it concerns, and the first key. */
   readonly warnings = new Map<string, { count: number; readonly key: string }>();
   /** Until the first SELECT the commands go to the database that redis-cli has chosen. */
@@ -120,7 +121,8 @@ export class RedisWriter {
     for (const word of words) this.#output += `$${word.length}\r\n${word}\r\n`;
   };
 
-  readonly #warn = (message: string, count = 1): void => {
+  readonly #warn = (message: string, count = 1, loss?: "left out"): void => {
+    this.hasLeftOut ||= loss === "left out";
     if (count === 0) return;
     const warning = this.warnings.get(message) ?? { count: 0, key: this.#current.name };
     warning.count += count;

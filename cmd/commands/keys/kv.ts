@@ -8,7 +8,7 @@ import { textOfBytes } from "../../../lib/core/collections/member-json.ts";
 import { KEY_FLAGS, withClient } from "../../cli/client.ts";
 import { createCommand, type Terminal } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
-import { doubtsAbout, warnOfScope } from "../../cli/scope-warnings.ts";
+import { checkScope } from "../../cli/scope.ts";
 import { isFile, printable, writeAll, type Output } from "../../cli/terminal.ts";
 import {
   jsonSyntaxError,
@@ -200,7 +200,7 @@ export const del = createCommand({
     const { stdout } = terminal;
     // An empty member is a name like any other. The last two narrow concord ls.
     const scope = prefix === undefined ? { member: undefined } : { match: undefined, limit: undefined };
-    await warnOfScope("del", doubtsAbout(scope, sources, terminal), !dryRun, terminal);
+    checkScope(scope, sources, terminal);
     if (dryRun && prefix === undefined) throw usageFailure("--dry-run needs --prefix; to see one key, use concord get");
     if (prefix !== undefined) {
       if (key !== undefined) throw usageFailure("give either a KEY or --prefix, not both");

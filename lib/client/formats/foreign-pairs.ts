@@ -11,7 +11,7 @@ import { FormatError, isRecord, toImportLine, type ImportRecord, type Parsed, ty
 import { bytesOfBase64, recordEndOf, tryParse } from "./values.ts";
 
 /** Most pairs have none of these, and are passed on unparsed. */
-const MAY_BE_FOREIGN = /"(?:type|expiration|expiration_ttl|base64)"\s*:|"ttl"\s*:\s*(?:-|\d{10})/;
+const MAY_BE_FOREIGN = /"(?:type|metadata|expiration|expiration_ttl|base64)"\s*:|"ttl"\s*:\s*(?:-|\d{10})/;
 
 /** As a duration this is 31 years, and as a Unix time the year 2001. */
 const UNIX_SECONDS_MIN = 1e9;
@@ -37,10 +37,11 @@ function redisDatabaseOf(pair: PairJson): string | undefined {
   return pair.has("type") && /^\d+$/.test(pair.get("db") ?? "") ? pair.get("db") : undefined;
 }
 
-/** Undefined for a key that has expired. A property that cannot be translated stays, and the node reports it. */
+/** Undefined for a key that has expired. A property that cannot be translated stays, and the node refuses the pair. */
 function translatePair(record: ImportRecord, pair: PairJson, { warn }: Report): Parsed | undefined {
   if (translateBase64(pair) === "invalid")
     return { line: record.line, key: record.key, why: '"base64" is true, and "value" is not base64' };
+  if (pair.delete("metadata")) warn("the metadata of keys was not imported", 1, "left out");
   translateType(pair, warn);
   if (translateExpiry(pair, warn) === "live") return { ...record, fields: recordFieldsOf(pair) };
   warn("keys that have already expired were skipped");
@@ -94,13 +95,16 @@ function takeNumber(pair: PairJson, name: string): number | undefined {
   return typeof value === "number" ? value : undefined;
 }
 
+/** What a dump says about a key beside its content. */
+const OF_DUMP = ["type", "db", "size", "mem", "memoryUsage", "time", "timestamp"];
+
 /** Replaces Redis's `type`, unless the pair already says in Concord's terms what it is. */
 function translateType(pair: PairJson, warn: Report["warn"]): void {
   const type = tryParse(pair.get("type"));
   if (typeof type !== "string" || ["merge", "collection", "contentType"].some((name) => pair.has(name))) return;
   const typed = typedValueOf(type.toLowerCase(), pair.get("value")!, warn);
   if (typed === undefined) return;
-  pair.delete("type");
+  for (const name of OF_DUMP) pair.delete(name);
   for (const [name, json] of Object.entries(typed)) pair.set(name, json);
 }
 

@@ -5,7 +5,7 @@
 import { findLayout } from "./csv/layout.ts";
 import { guessQuotes } from "./csv/quotes.ts";
 import { newlineOf } from "./csv/rows.ts";
-import { decode, detectEncoding, encodingNamed, type Bytes } from "./encoding.ts";
+import { decode, encodingOf, type Bytes } from "./encoding.ts";
 import { looksLikeEnv, readEnv } from "./env.ts";
 import { hasOnly, hasString, isListOf, shapeOf, someRecordHas, type JsonShape } from "./json-shape.ts";
 import { isBlank, LINE_END } from "./lines.ts";
@@ -14,7 +14,7 @@ import { couchReader, ETCD_V2, isConsul, isEtcd, isEtcdV2, mayBeConsul, readCons
 import { isTuple, PAGE_MEMBERS, readMembers, readPage, readPairLines, readPairs } from "./pairs.ts";
 import { readProperties } from "./properties.ts";
 import { FormatError, quoteNames, type Parsed, type Reader, type Report, type Text } from "./records.ts";
-import { describeTable, readObjects, readTable } from "./table.ts";
+import { describeTable, readObjects, readTable, textColumnsOf } from "./table.ts";
 import { keyOfJson } from "./values.ts";
 
 export interface FileOptions {
@@ -181,7 +181,8 @@ async function matchRows(
     typeAt: asText ? undefined : layout.typeAt,
     areQuotesGuessed: guessFor(layout.separator) !== undefined,
   };
-  return { detail: describeTable(table), read: (rows, report) => readTable(rows, table, report) };
+  const textColumns = await textColumnsOf(text(), table);
+  return { detail: describeTable(table), read: (rows, report) => readTable(rows, { ...table, textColumns }, report) };
 }
 
 /** Only MongoDB writes an id such as {"$oid":"…"}. */
@@ -237,10 +238,10 @@ export interface DetectedFile {
   read(report: Report): AsyncIterable<readonly Parsed[]>;
 }
 
-/** Detects the encoding and the format. Throws FormatError. */
+/** Detects the format. Throws FormatError. */
 export async function detectFile(bytes: Bytes, options: FileOptions): Promise<DetectedFile> {
   const formats = candidateFormats(options);
-  const encoding = options.encoding === undefined ? await detectEncoding(bytes) : encodingNamed(options.encoding);
+  const encoding = await encodingOf(bytes, options.encoding);
   const probe = await createProbe(() => decode(bytes(), encoding), options);
   // Its lines may look like the rows of a table.
   if (probe.json === undefined && options.format === undefined && /\.ya?ml(?:\.gz)?$/i.test(options.fileName ?? ""))
@@ -275,6 +276,7 @@ async function createProbe(text: () => Text, { format }: FileOptions): Promise<P
   const isWholeFile = start.length <= length();
   const sample = start.slice(0, length());
   if (isWholeFile && isBlank(sample)) throw new FormatError("the file is empty");
+  if (/^.?\0/s.test(sample)) throw new FormatError("the file is no text, or UTF-16 without a byte order mark: try --encoding=utf-16le");
   const fence = /^\s*(```|~~~)/.exec(sample)?.[1];
   if (fence !== undefined) throw new FormatError(`the file contains Markdown code fences; delete the lines that start with ${fence}`);
   if (/^\s*\/[/*].*[\r\n]\s*[[{]/.test(sample)) throw new FormatError("JSON has no comments; delete the comment at the start of the file");

@@ -138,10 +138,10 @@ function parseDocument(members: Members, line: number, { warn }: Report): Parsed
     return undefined;
   }
   if (/^_(?:design|local)\//.test(id)) {
-    warn("design and local documents were skipped");
+    warn("design and local documents were skipped", 1, "left out");
     return undefined;
   }
-  if (members.has("_attachments")) warn("attachments were not imported");
+  if (members.has("_attachments")) warn("attachments were not imported", 1, "left out");
   if (members.has("_conflicts")) warn("conflicting revisions were not imported");
   return recordOf(line, id, jsonObject([...members].filter(([name]) => !RESERVED.test(name))));
 }

@@ -36,8 +36,8 @@ export type Text = AsyncIterable<string>;
 
 /** Everything that a reader skips or changes without rejecting a record goes through here. */
 export interface Report {
-  /** Equal messages are counted, so a message must not name a single record. */
-  readonly warn: (message: string, count?: number) => void;
+  /** Equal messages are counted, so a message must not name a single record. `loss`: a record or an attachment is missing. */
+  readonly warn: (message: string, count?: number, loss?: "left out") => void;
   /** The source holds only some of the keys, so a key's absence is no reason to delete it. */
   readonly incomplete: (reason: string) => void;
   /** The TTLs count from this time, in Unix milliseconds. It is known only at the end of the file. */

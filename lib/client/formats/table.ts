@@ -12,6 +12,8 @@ export interface Table extends Layout {
   /** Keep every cell as the exact string that it is. */
   readonly asText: boolean;
   readonly areQuotesGuessed: boolean;
+  /** The positions of the columns whose cells all stay strings. */
+  readonly textColumns?: ReadonlySet<number>;
 }
 
 export function describeTable({ separator, names, keyAt, valueAt, typeAt }: Table): string {
@@ -19,6 +21,21 @@ export function describeTable({ separator, names, keyAt, valueAt, typeAt }: Tabl
   if (valueAt !== undefined) parts.push(`values in ${JSON.stringify(names[valueAt])}`);
   if (typeAt !== undefined) parts.push(`types in ${JSON.stringify(names[typeAt])}`);
   return parts.join(", ");
+}
+
+/** In whole rows, a column has one type: beside the zip code 02134, 60601 is no number either. Values of different keys may differ. */
+export async function textColumnsOf(text: Text, table: Table): Promise<Set<number>> {
+  const found = new Set<number>();
+  if (table.asText || table.valueAt !== undefined) return found;
+  const isText = (cell: string): boolean => !isBlank(cell) && jsonOfCell(withBoolean(cleanCell(cell, table, undefined))).startsWith('"');
+  for await (const rows of rowsOf(text, table))
+    for (const { cells } of rows.filter((row) => row.line > table.headerLine && !repeatsHeader(row.cells, table)))
+      for (const [at, cell] of cells.entries()) if (!found.has(at) && isText(cell)) found.add(at);
+  return found;
+}
+
+function repeatsHeader(cells: readonly string[], { headerLine, names }: Table): boolean {
+  return headerLine > 0 && names.every((name, at) => cells[at]?.trim() === name);
 }
 
 export async function* readTable(text: Text, table: Table, report: Report): AsyncGenerator<readonly Parsed[]> {
@@ -47,14 +64,15 @@ const MEDIA_TYPE = /^(?:application|audio|binary|font|haptics|image|message|mode
 
 function parseRow({ line, cells }: Row, table: Table, report: Report): Parsed | undefined {
   const { names, keyAt, valueAt, typeAt, asText } = table;
-  if (table.headerLine > 0 && names.every((name, at) => cells[at]?.trim() === name)) {
+  if (repeatsHeader(cells, table)) {
     report.warn("repeated header rows were skipped");
     return undefined;
   }
   const type = typeAt === undefined ? "" : (cells[typeAt] ?? "").trim();
   const isExported = type === "text" || type === "json" || MEDIA_TYPE.test(type);
   const cellAt = (at: number): string => (asText ? (cells[at] ?? "") : cleanCell(cells[at] ?? "", table, isExported ? undefined : report));
-  const jsonAt = (at: number): string => (asText ? JSON.stringify(cellAt(at)) : jsonOfCell(withBoolean(cellAt(at), report)));
+  const jsonAt = (at: number): string =>
+    asText || table.textColumns?.has(at) ? JSON.stringify(cellAt(at)) : jsonOfCell(withBoolean(cellAt(at), report));
   const key = cellAt(keyAt);
   if (key === "") return { line, why: "the key cell is empty" };
   if (cells.length > names.length && !cells.slice(names.length).every(isBlank))

@@ -87,6 +87,7 @@ const METADATA: Readonly<Record<string, string>> = {
 export class LossyWriter {
   /** For each warning: how many keys it concerns, and the first of them. */
   readonly warnings = new Map<string, { count: number; readonly key: string }>();
+  hasLeftOut = false;
   readonly #format: LossyFormat;
   readonly #prefix: string;
   #keys = 0;
@@ -115,11 +116,13 @@ export class LossyWriter {
     const value = pair.ok ? decodeValue(pair.valueText, members.has("encoding"), contentType) : undefined;
     if (value === undefined) {
       warn("binary values were left out");
+      this.hasLeftOut = true;
       return "";
     }
     for (const [name, message] of Object.entries(METADATA)) if (members.has(name)) warn(message);
     const written = this.#format.write({ key, value, contentType }, { prefix: this.#prefix, isFirst: this.#keys === 0, warn });
-    if (written !== "") this.#keys++;
+    if (written === "") this.hasLeftOut = true;
+    else this.#keys++;
     return written;
   }
 }

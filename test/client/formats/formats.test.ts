@@ -203,7 +203,7 @@ test("the manual lists every format", (t) => {
 test("redis-dump: sorted sets are read, and a dump of several databases is refused", async (t) => {
   const line = (db: number, score: unknown): string =>
     `${JSON.stringify({ db, key: "z", ttl: -1, type: "zset", value: [["a", score]] })}\n`;
-  const stored = '{"key":"z","value":{"a":1.5},"db":5,"collection":"zset"}';
+  const stored = '{"key":"z","value":{"a":1.5},"collection":"zset"}';
   t.deepEqual((await read(line(5, 1.5) + line(5, "1.5"))).lines, [stored, stored]);
   const message = /^line 2 is from database 5, and earlier ones are from 0; .*--database=5$/;
   await t.throwsAsync(read(line(0, 1) + line(5, 1)), { message });
@@ -240,4 +240,11 @@ test("YAML is refused by its name", async (t) => {
     await t.throwsAsync(read(file), { message }, file);
   await t.throwsAsync(read("hosts: a,b\nports: 1,2\n", { fileName: "app.yml" }), { message });
   t.is((await read('{"a":1}', { fileName: "app.yaml" })).format, "object");
+});
+
+test("in whole rows a column has one type, and a header is found below many lines of notes", async (t) => {
+  const notes = Array.from({ length: 150 }, (_, at) => `note ${at}\n`).join("");
+  const { lines } = await read(`${notes}sku,zip,price,stock\na,02134,19.99,\nb,60601,19.90,7\n`, { keyColumn: "sku" });
+  t.deepEqual(lines, [pair("a", '{"zip":"02134","price":"19.99","stock":""}'), pair("b", '{"zip":"60601","price":"19.90","stock":7}')]);
+  t.deepEqual((await read("key,value\na,02134\nb,60601\n")).lines, [pair("a", '"02134"'), pair("b", "60601")]);
 });

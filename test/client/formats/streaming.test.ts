@@ -100,36 +100,29 @@ test("a carriage return at the end of a quoted cell is data", async (t) => {
   t.deepEqual((await read('key,value\r\na,"x\r"\r\nb,y\r\nc,z\n')).lines, [pair("a", '"x\\r"'), pair("b", '"y"'), pair("c", '"z"')]);
 });
 
-test("UTF-8, UTF-16 and Windows-1252 are detected", async (t) => {
+test("a byte order mark decides the encoding, then --encoding, and else it is UTF-8", async (t) => {
   const text = "key,value\nname,Zoë Müller\n";
   const utf16 = (content: string): Buffer => Buffer.from(content, "utf16le");
-  const files = [
-    Buffer.from(text),
-    Buffer.from(`\ufeff${text}`),
-    utf16(text),
-    utf16(`\ufeff${text}`),
-    utf16(`\ufeff${text}`).swap16(),
-    latin1(text),
+  const marked = [Buffer.from(`\ufeff${text}`), utf16(`\ufeff${text}`), utf16(`\ufeff${text}`).swap16()];
+  const files: (readonly [Buffer, string?])[] = [
+    ...marked.flatMap((bytes) => [[bytes] as const, [bytes, "windows-1252"] as const]),
+    [Buffer.from(text)],
+    [utf16(text), "utf-16le"],
+    [latin1(text), "windows-1252"],
   ];
-  for (const bytes of files)
-    for (const size of [1, 5, 100]) t.deepEqual((await read(bytes, {}, [size])).lines, [pair("name", '"Zoë Müller"')]);
-  t.deepEqual((await read(latin1("key,value\nit\x92s,\x93new\x94 9\x80\x85\n"))).lines, [pair("it’s", '"“new” 9€…"')]);
-  t.deepEqual((await read(latin1("A=\xab\xa0caf\xe9\xa0\xbb \x84Fu\xdf\x93"))).lines, [pair("A", '"«\u00a0café\u00a0» „Fuß“"')]);
-  const late = await read(latin1(`key,value\n${"a,1\n".repeat(80_000)}z,caf\xe9\n`));
-  t.deepEqual([late.lines.at(-1), late.description.endsWith("in windows-1252")], [pair("z", '"café"'), true]);
+  for (const [bytes, encoding] of files)
+    for (const size of [1, 5, 100]) t.deepEqual((await read(bytes, { encoding }, [size])).lines, [pair("name", '"Zoë Müller"')]);
+  t.deepEqual((await read(latin1("A=\xdei\xfeli \x80"), { encoding: "cp1254" })).lines, [pair("A", '"Şişli €"')]);
 });
 
-test("other encodings, and a mix of encodings, are not guessed", async (t) => {
-  const cyrillic = "\xcf\xf0\xe8\xe2\xe5\xf2";
-  const [macintosh, dos, mixed] = ["M\x9fller", "sch\x94n", "caf\xe9\nc,caf\xc3\xa9"];
-  for (const value of [cyrillic, macintosh, dos, mixed, "caf\xe9 \xce\xb1"])
+test("no code page is guessed, and the refusal names the line and the cure", async (t) => {
+  for (const value of ["caf\xe9", "\xdei\xfeli", "\xcf\xf0\xe8\xe2\xe5\xf2", "M\x9fller", "caf\xe9\nc,caf\xc3\xa9"])
     for (const size of [1, 100])
       await t.throwsAsync(read(latin1(`key,value\na,1\nb,${value}\n`), {}, [size]), {
-        message: /^line 3 is not valid UTF-8; .*--encoding/,
+        message: /^line 3 is not valid UTF-8; .*--encoding=windows-1252.*"CSV UTF-8"/,
       });
-  const late = latin1(`key,value\na,caf\xe9\n${"a,1\n".repeat(80_000)}z,${cyrillic}\n`);
-  await t.throwsAsync(read(late), { message: /--encoding/ });
-  t.deepEqual((await read(latin1(`A=${cyrillic}`), { encoding: "cp1251" })).lines, [pair("A", '"Привет"')]);
+  await t.throwsAsync(read(latin1(`key,value\n${"a,1\n".repeat(80_000)}z,caf\xe9\n`)), { message: /^line 80002 / });
+  await t.throwsAsync(read(Buffer.from("key,value\na,1\n", "utf16le")), { message: /--encoding=utf-16le/ });
 });
 
 test("a key set remembers its keys as it grows", (t) => {

@@ -17,8 +17,8 @@ export interface Layout extends Dialect {
   readonly typeAt: number | undefined;
 }
 
+/** Limits the rows that may be the header, and the rows above it that are as wide as data. */
 const HEADER_ROWS_MAX = 20;
-const SAMPLE_ROWS = 100;
 
 interface Candidate {
   readonly dialect: Dialect;
@@ -40,7 +40,7 @@ export function findLayout(
     .map((separator): Candidate => {
       const dialect = { separator, newline, quotes: quotesFor(separator) };
       const rows = sampleRows(sample, dialect, isWholeFile).filter(({ line, cells }) => line >= firstLine && filled(cells) > 0);
-      return { dialect, rows: rows.slice(0, SAMPLE_ROWS) };
+      return { dialect, rows };
     })
     .filter(({ rows }) => rows.some(({ cells }) => cells.length > 1))
     .sort((a, b) => consistency(b.rows) - consistency(a.rows));
@@ -76,14 +76,14 @@ function consistency(rows: readonly Row[]): number {
 
 /** A data cell may say "key" too. So rows above a header must look like titles: narrower than it, or set apart by an empty line. */
 function findHeader(rows: readonly Row[], wanted: string): number {
-  return rows.slice(0, HEADER_ROWS_MAX).findIndex(({ line, cells }, at) => {
-    const width = filled(cells);
-    if (width < 2 || !cells.some((cell) => normalise(cell) === wanted)) return false;
-    const above = rows.slice(0, at);
+  const naming = rows.filter(({ cells }) => filled(cells) > 1 && cells.some((cell) => normalise(cell) === wanted));
+  const header = naming.slice(0, HEADER_ROWS_MAX).find((row) => {
+    const above = rows.slice(0, rows.indexOf(row));
     const previous = above.at(-1);
-    const followsEmptyLine = previous !== undefined && line > previous.line + previous.cells.join().split("\n").length;
-    return followsEmptyLine || above.every((row) => filled(row.cells) < width);
+    const followsEmptyLine = previous !== undefined && row.line > previous.line + previous.cells.join().split("\n").length;
+    return above.filter(({ cells }) => filled(cells) >= filled(row.cells)).length < (followsEmptyLine ? HEADER_ROWS_MAX : 1);
   });
+  return header === undefined ? -1 : rows.indexOf(header);
 }
 
 function withHeader({ dialect, rows }: Candidate, at: number, wanted: string): Layout {

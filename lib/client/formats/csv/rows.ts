@@ -110,13 +110,18 @@ class RowParser {
 /** Cells that a spreadsheet would run as a formula, including the full-width signs of East Asian locales. */
 const FORMULA = /^'*[=+\-@\t\r\n＝＋－＠]/;
 
-/** An apostrophe makes a spreadsheet show a formula as text. JSON needs none: its only sign is the minus of a number. */
+/** A spreadsheet that expects semicolons ignores our quotes, so a cell also begins after one, and after a line break. */
+const INNER_FORMULA = /(?<=[;\r\n])'*[=+\-@＝＋－＠]/g;
+
+/** An apostrophe makes a spreadsheet show a formula as text. JSON needs none at its start: its only sign there is the minus of a number. */
 export function writeCell(text: string, isJson = false): string {
-  const safe = !isJson && FORMULA.test(text) ? `'${text}` : text;
-  return /[",;\t\r\n|]|^\s|\s$/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
+  const safe = (!isJson && FORMULA.test(text) ? "'" : "") + text.replace(INNER_FORMULA, "'$&");
+  return !isJson || /[",;\t\r\n|]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
 }
 
-/** Removes the apostrophe that `writeCell` adds. */
+/** Removes the apostrophes that `writeCell` adds. */
 export function unescapeFormula(cell: string): string {
-  return cell.startsWith("'") && FORMULA.test(cell) ? cell.slice(1) : cell;
+  if (!cell.includes("'")) return cell;
+  const inner = cell.replace(INNER_FORMULA, (found) => found.replace(/^'/, ""));
+  return inner.startsWith("'") && FORMULA.test(inner) ? inner.slice(1) : inner;
 }
