@@ -90,7 +90,9 @@ class Pass {
   isShortOfSpace = false;
   /** It has held a row that only a primary or a hub visits so early (core/store/expiry.ts). */
   hasHeldForeign = false;
-  /** When it first reached the end, and after how many rows. */
+  /** When its reading first reached the end. The removals may go on for long after that. */
+  readMs: number | undefined;
+  /** The same, once those removals are done, with the number of rows by then. */
   ended: { readonly atMs: number; readonly rows: number } | undefined;
 }
 
@@ -177,7 +179,7 @@ export class Sweep {
       if (!state.isString && isExpired(state)) swept.changes.push({ key, before: state.own, after: store.read(key), isExpiry: true });
     }
     this.#isAsked = false;
-    if (this.#isAtEnd) this.#onEnd(now);
+    if (this.#isAtEnd) this.#onEnd();
     return { ...swept, hasMore: !this.#isAtEnd };
   }
 
@@ -237,10 +239,11 @@ export class Sweep {
     const size = (): number => this.#batch.size + this.#renewed.size + this.#values.size;
     const isFull = (): boolean => (holders === 0 ? size() >= limit : this.#lists.length >= this.#questionsMax && !this.#hasOpenList);
     this.#isAtEnd = this.#scan(dueMs, limit, slice, isFull);
+    if (this.#isAtEnd) this.#pass.readMs ??= now.monotonicMs;
     swept.hasMore = !this.#isAtEnd && !isFull();
     if (swept.hasMore) return;
     // Even without keys, the answers may bring the horizon of a node that is out of reach.
-    if (size() === 0 && (this.#pass.hasAsked || !this.#pass.hasHeld)) return this.#onEnd(now);
+    if (size() === 0 && (this.#pass.hasAsked || !this.#pass.hasHeld)) return this.#onEnd();
     swept.questions.push(...this.#proof.ask(this.#lists.length === 0 ? [[]] : this.#lists.map(({ keys }) => keys), now));
     this.#isAsked = this.#pass.hasAsked = true;
     const everyMs = Math.max(Math.min(this.#deps.pingEveryMs / 2, ROUND_EVERY_MS.max), holders * ROUND_EVERY_MS.perHolder);
@@ -371,8 +374,8 @@ export class Sweep {
     return endedMs <= floor.ms || termsIn(this.#store.read(deadlineKey(key))).every(({ dot }) => floor.isOwn(dot));
   }
 
-  #onEnd({ monotonicMs }: Now): void {
-    this.#pass.ended ??= { atMs: monotonicMs, rows: this.#pass.rows };
+  #onEnd(): void {
+    this.#pass.ended ??= { atMs: this.#pass.readMs!, rows: this.#pass.rows };
     this.#heldFor = this.#pass.heldFor;
   }
 
