@@ -218,3 +218,9 @@ test("no secret appears in a log line, a response or an error", async (t) => {
   }
   t.true(...compared(all.length, ">", 16));
 });
+
+test("with access tokens, a broker must not be a way around them unless the operator says so", async (t) => {
+  const guarded = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) };
+  await t.throwsAsync(startNode(t, { ...guarded, mqtt: "embedded", mqttBridge: false }), { message: /embedded:\/\/NAME:PASSWORD@/ });
+  await t.throwsAsync(startNode(t, { ...guarded, mqtt: "mqtt://127.0.0.1:1" }), { message: /--no-mqtt-bridge, or --mqtt-bridge/ });
+});

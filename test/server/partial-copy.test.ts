@@ -137,3 +137,24 @@ test("a filling node sends nothing to a base peer or a broker until it is filled
   await finish();
   await until("both have all keys", () => foreign.data.size === 4 && external.received.length >= 4, [node]);
 });
+
+test("a new node whose cluster has never answered calls no key missing, until one answer, even of an empty node", async (t) => {
+  const port = await freePort();
+  const node = await startTimedNode(t, { join: [`http://localhost:${port}`] });
+  t.is((await send(node.url, "PUT", "/v1/kv/own", { body: "1" })).status, 200);
+  t.is((await send(node.url, "GET", "/v1/kv/own")).status, 200);
+  const missing = await send(node.url, "GET", "/v1/kv/lock");
+  t.is(missing.status, 503);
+  t.regex(missing.json.detail, /has never answered/);
+  t.regex(await node.command("SET lock me NX").catch(String), /LOADING/);
+  t.is((await send(node.url, "GET", "/readyz")).status, 503);
+  const hub = await startTestNode(t, { port });
+  await until("an answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node, hub]);
+});
+
+test("a node that joins itself begins the cluster", async (t) => {
+  const port = await freePort();
+  const node = await startTimedNode(t, { port, join: [`http://127.0.0.1:${port}`, `http://localhost:${await freePort()}`] });
+  await until("its own answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node]);
+  t.is((await send(node.url, "GET", "/readyz")).status, 200);
+});

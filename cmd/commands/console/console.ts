@@ -88,7 +88,7 @@ async function withOwnNode(values: Values<typeof args> & { readonly port: string
     },
   };
   const { startNode } = await import("../../../lib/server/serve.ts");
-  const given = readOptions(values);
+  const given = readOptions(values, sources);
   const neighbours = findNeighbours(given, readCount("first-port", values["first-port"], 1, FIRST_PORT_MAX), sources);
   const options = { ...given, peers: neighbours?.peers ?? given.peers, log: { silent: values["cli-only"], stream } };
   const node = await startNode(options).catch((error: unknown) => {

@@ -27,8 +27,18 @@ export interface Filling {
   onTick(): void;
 }
 
-/** Call this before the node's first write. Undefined for a node that starts filled. */
-export function createFilling(replica: Replica, storage: MarkStorage | undefined, ringShare: Share | undefined): Filling | undefined {
+const NOT_JOINED = "this node is new, and the cluster that it is to join has never answered";
+
+/**
+ * Call this before the node's first write. Undefined for a node that starts filled. `joins`: it was told that a cluster exists, so until a
+ * member answers it cannot call a key missing.
+ */
+export function createFilling(
+  replica: Replica,
+  storage: MarkStorage | undefined,
+  ringShare: Share | undefined,
+  joins = false,
+): Filling | undefined {
   let mark = storage?.mark;
   const share: Share = ringShare ?? new FullShare(replica, mark);
   if (!share.isEmpty && mark === undefined) return undefined;
@@ -49,16 +59,26 @@ export function createFilling(replica: Replica, storage: MarkStorage | undefined
     progress = share.progress();
     publish();
   };
+  const current = (): Progress =>
+    joins && progress.kind === "unknown" && hasMetNobody(replica) ? { kind: "filling", why: NOT_JOINED } : progress;
   publish();
   return {
     get state() {
-      return progress.kind;
+      return current().kind;
     },
     get why() {
-      return progress.kind === "filling" ? progress.why : undefined;
+      const now = current();
+      return now.kind === "filling" ? now.why : undefined;
     },
     sources: () => share.sourceMembers?.() ?? [],
     onEvent: update,
     onTick: () => update(),
   };
+}
+
+/** A node that joins itself begins the cluster. */
+function hasMetNobody({ membership, members }: Replica): boolean {
+  const peers = membership.peers();
+  const isSilent = peers.length > 0 && peers.every(({ isUp, wasMet, leadsToSelf }) => !isUp && !wasMet && !leadsToSelf);
+  return isSilent && members.contacts.memberIds.length <= 1;
 }

@@ -109,6 +109,8 @@ export class KeyFetcher implements FirstCopy {
   }
 
   async #fetchFromAny(key: string): Promise<void> {
+    // A node that has just started is about to hear from its peers.
+    if (this.#deps.filling.sources().length === 0) await this.#deps.firstRound;
     const sources = this.#sources();
     for (const { address } of sources)
       if (await fetchWhole(this.#deps.node, address, checkKey(key), () => this.isIncomplete)) return this.#settle(key);

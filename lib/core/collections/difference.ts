@@ -43,7 +43,7 @@ function wasSeen({ origin }: Held, since: SinceRead | undefined): boolean {
   return since === undefined || origin === undefined || origin.dots.every((dot) => since.hasSeen(dot));
 }
 
-/** The members that differ from what the client has read. One that this node does not remember counts as new. */
+/** The members that differ from what the client has read. Throws `condition-failed` if one might have been removed since. */
 function changedAmong(members: readonly Held[], current: MemberSource, { since, expiries }: Wanted): Held[] {
   const { type } = current;
   let removed: Map<string, Held | undefined> | undefined;
@@ -51,8 +51,10 @@ function changedAmong(members: readonly Held[], current: MemberSource, { since, 
     const held = current.get(member.id);
     if (since === undefined || (held !== undefined && wasSeen(held, since))) return held;
     removed ??= since.removed(type);
-    if (!removed.has(member.id)) return since.replacedInBase(type, member.id);
-    return type === "set" ? member : removed.get(member.id);
+    const old = !removed.has(member.id) ? since.replacedInBase(type, member.id) : type === "set" ? member : removed.get(member.id);
+    if (old === undefined && held === undefined && (removed.has(member.id) || !since.isComplete))
+      throw lostSinceRead("collection", "members");
+    return old;
   };
   // Consumers change a group all the time. Writing back what was read would undo their reads and acknowledgements.
   const isOvertaken = ({ id }: Held): boolean => {
@@ -67,6 +69,13 @@ function changedAmong(members: readonly Held[], current: MemberSource, { since, 
       old === undefined || !isSentBack(valueJson(type, member), valueJson(type, old)) || expiries?.has(textOfBytes(member.name)) === true
     );
   });
+}
+
+function lostSinceRead(whole: string, parts: string): ConcordError {
+  return new ConcordError(
+    "condition-failed",
+    `the ${whole} has lost ${parts} since this version token was issued; read it again for a new one`,
+  );
 }
 
 /** JSON has no suffixes. So each wanted record of a stream takes the name of one with its id that the client has read: an equal one, if any. */
@@ -101,11 +110,7 @@ export function listDifference(current: MemberSource, wanted: readonly Held[], s
     additionsAround(matches, wanted),
     gone.filter((element) => !kept.has(element)),
   ).filter(({ id }) => !shortLived.has(id) && !isUnseen(current.get(id), since));
-  if (additions.length > 0 && (!since.isComplete || gone.length < removed.size))
-    throw new ConcordError(
-      "condition-failed",
-      "the list has lost elements since this version token was issued; read it again for a new one",
-    );
+  if (additions.length > 0 && (!since.isComplete || gone.length < removed.size)) throw lostSinceRead("list", "elements");
   return [
     ...present.filter((element) => !kept.has(element)).map(({ name }): MemberChange => ({ kind: "remove", name })),
     ...additions.map(({ id, value, json }): MemberChange => ({ kind: "set", name: Buffer.from(id, "latin1"), value, json })),
