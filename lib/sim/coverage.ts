@@ -15,6 +15,7 @@ const FAULTS = [
 
 const OPERATIONS = [
   ...["put", "put-token-here", "put-token-elsewhere", "put-token-old", "rewrite", "put-expiring", "batch", "same-moment"],
+  ...["spared-by-token", "spared-by-etag"],
   ...["delete", "delete-token", "delete-nothing", "two-copies", "too-few-copies", "refused-storage", "read-expired"],
   ...["demand-met", "demand-refused", "touch", "touch-nothing", "read-two", "read-two-refused", "read-two-repaired"],
   ...["lived", "ended"],

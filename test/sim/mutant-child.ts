@@ -7,6 +7,7 @@ import { EXPIRY_LAWS } from "../cluster/expiry/laws.ts";
 import { TERM_LAWS } from "../cluster/expiry/term-laws.ts";
 import { ZERO_LAWS } from "../cluster/expiry/zero-laws.ts";
 import { CONFLICT_LAWS } from "../cluster/kv/conflict-laws.ts";
+import { TOKEN_LAWS } from "../cluster/kv/token-laws.ts";
 import { play } from "../cluster/primary/scenario.ts";
 import { LAWS } from "../core/collections/schedule-laws.ts";
 import { foundPlan } from "./mutant-seeds.ts";
@@ -25,7 +26,14 @@ export interface TrialResult {
   readonly detail?: string | undefined;
 }
 
-const NAMED_LAWS = { delivery: [DELIVERY_LAW], conflicts: CONFLICT_LAWS, expiry: EXPIRY_LAWS, terms: TERM_LAWS, zeros: ZERO_LAWS };
+const NAMED_LAWS = {
+  delivery: [DELIVERY_LAW],
+  conflicts: CONFLICT_LAWS,
+  expiry: EXPIRY_LAWS,
+  terms: TERM_LAWS,
+  zeros: ZERO_LAWS,
+  tokens: TOKEN_LAWS,
+};
 
 // A crash ends the search, but does not count as catching the bug (mutant-verdict.ts).
 process.on("unhandledRejection", (error) => report({ check: CRASHED, detail: String(error) }));

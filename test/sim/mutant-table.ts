@@ -141,8 +141,8 @@ const causality: readonly Mutant[] = [
   {
     name: "a write claims dots that it has not seen",
     file: "lib/core/store/store.ts",
-    find: "entry: { key, record, gone: observed } };",
-    replace: "entry: { key, record, gone: [...observed, ...dotsOf(before)] } };",
+    find: "entry: { key, record, gone: observed },",
+    replace: "entry: { key, record, gone: [...observed, ...dotsOf(before)] },",
   },
   {
     name: "a merge keeps only the incoming values",

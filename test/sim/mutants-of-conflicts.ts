@@ -46,4 +46,45 @@ const bugs: readonly Mutant[] = [
   },
 ];
 
-export const CONFLICT_MUTANTS = bugs.map((bug): Mutant => ({ ...bug, laws: "conflicts" }));
+const sparing: readonly Mutant[] = [
+  {
+    name: "sparing: a read's token shows the values that the read hides",
+    file: "lib/cluster/kv/kv-view.ts",
+    find: "if (spared.length === 0) return tokenOf(",
+    replace: "if (spared.length >= 0) return tokenOf(",
+  },
+  {
+    name: "sparing: a write with only an ETag replaces the hidden values",
+    file: "lib/cluster/kv/kv-operations.ts",
+    find: '? { hidden: "present" } : {};',
+    replace: "? {} : {};",
+  },
+  {
+    name: "sparing: a write with a TTL leaves the hidden values",
+    file: "lib/cluster/kv/kv-operations.ts",
+    find: "resolves === undefined && !hasTtl(put)",
+    replace: "resolves === undefined",
+  },
+  {
+    name: "sparing: a hidden value loses its term",
+    file: "lib/core/store/spared.ts",
+    find: " || (isTerm(one) && groups.some((group) => group.includes(one)))",
+    replace: "",
+  },
+  {
+    name: "sparing: a receipt forgets the hidden values",
+    file: "lib/cluster/replica/operations.ts",
+    find: "hidden === undefined || hidden.length === 0 ? seen",
+    replace: "hidden === undefined || hidden.length >= 0 ? seen",
+    laws: "tokens",
+  },
+  {
+    name: "sparing: hidden values pile up",
+    file: "lib/core/store/spared.ts",
+    find: "latest.length === SPARED_VALUES_MAX || ",
+    replace: "",
+    laws: "tokens",
+  },
+];
+
+export const CONFLICT_MUTANTS = [...bugs.map((bug): Mutant => ({ ...bug, laws: "conflicts" })), ...sparing];

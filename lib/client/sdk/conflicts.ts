@@ -126,7 +126,12 @@ export function showingFirstValue(nodes: Nodes): Nodes {
       const reply = await nodes.request({ ...attempt, request: { ...request, accepted: [...request.accepted, 300] } });
       const [first] = reply.status === 300 ? siblingsIn(reply, AS_TEXT).siblings : [];
       if (first === undefined) return reply;
-      const headers = { get: (name: string) => (name === "content-type" ? first.contentType : reply.headers.get(name)) };
+      // The suffix says that the caller has seen all values. Without it, a write leaves the others in place.
+      const replaced: Record<string, string | undefined> = {
+        "content-type": first.contentType,
+        "concord-token": reply.headers.get("concord-token")?.replace(/\.all$/, ""),
+      };
+      const headers = { get: (name: string) => replaced[name] ?? reply.headers.get(name) };
       return { ...reply, status: 200, headers, bytes: bytesOf(first.value as TextOrBytes) };
     },
   };

@@ -108,7 +108,7 @@ export interface ConditionOptions extends CopiesOptions {
 }
 
 export interface WriteOptions extends ConditionOptions {
-  /** The `token` of an earlier read or write. Only the values seen then are replaced; values written since remain as siblings. */
+  /** The `token` of an earlier read or write. Only the values shown then are replaced; others remain as siblings. */
   readonly token?: string | undefined;
 }
 

@@ -43,7 +43,10 @@ export function createUpdate(nodes: Nodes, memory?: SessionMemory): UpdateCalls<
       if (isSame && copies === 1 && ttlMs === undefined) return value as never;
       const alternatives = found !== undefined && found.siblings > 1 ? await conflicts.siblings<TextOrBytes>(key, { signal }) : [];
       if (alternatives.length > 0 && replacesHidden(found!, body, alternatives))
-        throw new ClientError("conflict", `${JSON.stringify(key)} has a conflict, whose hidden value would be lost; call resolve first`);
+        throw new ClientError(
+          "conflict",
+          `${JSON.stringify(key)} has a conflict, whose hidden value the update would ignore; call resolve first`,
+        );
       const condition = found === undefined ? { ifAbsent: true } : { ifMatch: found.etag, token: found.token };
       const expiry = ttlMs === undefined && { keepsTtl: found !== undefined, ttlMs: timeLeft(found?.expiresInMs, requestedMs) };
       try {
@@ -85,7 +88,7 @@ function isEmptied(found: Found<TextOrBytes> | undefined, body: TextOrBytes): bo
   return isCollection && ["[]", "{}"].includes(new TextDecoder().decode(bytesOf(body).subarray(0, 3)));
 }
 
-/** The contested fields of a hash or a sorted set keep their hidden values unless they are written. Any other write replaces them. */
+/** Whether the write decides on a value that `change` has not seen. In a hash or a sorted set, only writing a contested field does. */
 function replacesHidden(found: Found<TextOrBytes>, body: TextOrBytes, alternatives: readonly Sibling<TextOrBytes>[]): boolean {
   if (!alternatives.every(({ type }) => type === found.type && (type === "hash" || type === "zset"))) return true;
   const fieldsOf = (json: TextOrBytes) => propertiesIn(typeof json === "string" ? json : new TextDecoder().decode(json));

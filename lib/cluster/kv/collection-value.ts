@@ -7,8 +7,9 @@ import type { Held, Written } from "../../core/collections/source.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import { CollectionView } from "../../core/collections/view.ts";
 import { collectionToken } from "../../core/collections/version-token.ts";
-import { formatDot } from "../../core/data/dot.ts";
-import { latestOf } from "../../core/data/entry.ts";
+import { formatDot, type Dot } from "../../core/data/dot.ts";
+import { dotsOf, latestOf } from "../../core/data/entry.ts";
+import { withHidden } from "../../core/data/token.ts";
 import { LARGE_COLLECTION_BYTES } from "../../core/interface/collections.ts";
 import { CONTESTED_NAMES_MAX, type Contested, type KvValue } from "../../core/interface/kv.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
@@ -20,7 +21,7 @@ const RULES = { hash: "fields", set: "union", zset: "latest", list: "latest", st
 /** The writer and the time of a larger collection are those of the latest of its last members. */
 const EXAMINED_MAX = 128;
 
-/** A string value that hides collections. They count as its siblings, and its token covers them. */
+/** A string value that hides collections. They count as its siblings, and its token names them. */
 export function besideCollections(value: KvValue, state: KeyState, store: Store): KvValue {
   return overriding(value, { siblings: value.siblings + state.hidden.length, token: tokenOfState(state, store) });
 }
@@ -30,8 +31,11 @@ export function overriding(value: KvValue, properties: Partial<KvValue>): KvValu
   return Object.defineProperties(value, Object.getOwnPropertyDescriptors(properties));
 }
 
-function tokenOfState(state: KeyState, store: Store): string {
-  return collectionToken(store, state, seenDots(state, store.context));
+/** The version vector covers all types. The second list says that some were hidden, and names the hidden values of the key's own entry. */
+export function tokenOfState(state: KeyState, store: Store, seen: readonly Dot[] = seenDots(state, store.context)): string {
+  const token = collectionToken(store, state, seen);
+  if (!state.hidesOthers || store.level.isHeldBack) return token;
+  return withHidden(token, store.options.digestKey, state.key, dotsOf(state.spared));
 }
 
 export class CollectionValue implements KvValue {

@@ -4,28 +4,30 @@
  * Both are classes with getters, because one is created for every read and write. A token costs a hash to compute and most callers never
  * use it, so it is computed lazily.
  */
-import { collectionToken } from "../../core/collections/version-token.ts";
 import { pendingState } from "../../core/collections/writer.ts";
+import { sparedAmong } from "../../core/store/spared.ts";
 import type { Store } from "../../core/store/store.ts";
 import { dotsShown, tagOf } from "../../core/data/condition.ts";
 import type { DigestKey } from "../../core/data/digest.ts";
-import { formatDot, type Dot } from "../../core/data/dot.ts";
-import type { Sibling, Siblings } from "../../core/data/entry.ts";
+import { compareDots, formatDot, type Dot } from "../../core/data/dot.ts";
+import { dotsOf, NO_SIBLINGS, remove, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { CONTESTED_NAMES_MAX, type Contested, type KvValue, type KvReceipt } from "../../core/interface/kv.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { alternativesOf, show as shownBy, type Shown } from "../../core/policy/policy.ts";
 import type { Policies, PolicyName } from "../../core/policy/names.ts";
 import { dotsSeenIn, expiriesIn, mayConflict } from "../../core/policy/stored.ts";
-import { encodeToken, asRepeatable, heldDots } from "../../core/data/token.ts";
+import { encodeToken, asRepeatable, heldDots, withHidden } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { WriteResult } from "../../core/interface/output.ts";
-import type { CollectionDots, OnApplied } from "../replica/input.ts";
-import { CollectionValue } from "./collection-value.ts";
+import type { CollectionDots, OnApplied, SparingDots } from "../replica/input.ts";
+import { CollectionValue, tokenOfState } from "./collection-value.ts";
 
 /** The inputs that determine a key's visible value. */
 export interface ShowOptions {
   readonly digestKey: DigestKey;
   readonly policies: Policies;
+  /** 0.13.0 refuses a token with two lists, so while it holds the level back, a token shows all values. */
+  readonly level: Store["level"];
   readonly nowMs: number;
   /** Joins what the key's own values show with its member entries. */
   readonly withMembers?: (key: EntryKey, own: Siblings, shown: KvValue | undefined) => KvValue | undefined;
@@ -47,7 +49,7 @@ export function showAlternatives(options: ShowOptions, key: EntryKey, siblings: 
   return alternatives.map((shown) => new KvView(options, key, siblings, shown, alternatives));
 }
 
-/** The token for a client that has read these siblings. */
+/** The token for a client that has seen all these siblings. */
 export function tokenOf(digestKey: DigestKey, key: EntryKey, siblings: Siblings): string {
   return encodeToken(digestKey, key, dotsSeenIn(siblings));
 }
@@ -99,7 +101,10 @@ export class KvView implements KvValue {
   }
 
   get token(): string {
-    return tokenOf(this.#options.digestKey, this.#key, this.#held);
+    const { digestKey, policies, level, nowMs } = this.#options;
+    const spared = this.#held.length > 1 && !level.isHeldBack ? sparedAmong(policies.of(this.#key), this.#held, nowMs) : NO_SIBLINGS;
+    if (spared.length === 0) return tokenOf(digestKey, this.#key, this.#held);
+    return withHidden(tokenOf(digestKey, this.#key, remove(this.#held, dotsOf(spared))), digestKey, this.#key, dotsSeenIn(spared));
   }
 
   get tag(): string {
@@ -151,15 +156,15 @@ export class WriteReceipt implements KvReceipt {
   }
 
   get tokens(): readonly string[] {
-    return this.#dots.map((dots, i) =>
-      isOfCollection(dots) ? collectionToken(dots.store, dots.state, dots) : encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots)),
-    );
+    return this.#dots.map((dots, i) => {
+      if (isOfCollection(dots)) return tokenOfState(dots.state, dots.store, dots);
+      const token = encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots));
+      return isSparing(dots) ? withHidden(token, this.#digestKey, this.#keys[i]!, dots.hidden) : token;
+    });
   }
 
   get tags(): readonly string[] {
-    return this.#dots.map((dots, i) =>
-      isOfCollection(dots) ? dots.state.tag : tagOf(this.#digestKey, this.#keys[i]!, heldDots(listOf(dots))),
-    );
+    return this.#dots.map((dots, i) => (isOfCollection(dots) ? dots.state.tag : tagOf(this.#digestKey, this.#keys[i]!, dotsLeftBy(dots))));
   }
 }
 
@@ -180,7 +185,7 @@ export class WrittenValues {
 function pendingValue(store: Store, key: EntryKey, nowMs: number): KvValue | undefined {
   const state = store.collections.has(key) ? pendingState(store, key, nowMs) : undefined;
   if (state?.isString === false) return state.source && new CollectionValue(state, store, nowMs);
-  return show({ digestKey: store.options.digestKey, policies: store.policies, nowMs }, key, store.read(key));
+  return show({ digestKey: store.options.digestKey, policies: store.policies, level: store.level, nowMs }, key, store.read(key));
 }
 
 /** The error for a rejected write. If the write was stored anyway, the error carries its tokens, so that the client can retry safely. */
@@ -189,13 +194,24 @@ export function writeErrorOf(result: Extract<WriteResult, { ok: false }>, digest
   // Without a copy of the whole write, a ring may still have stored it in some partitions.
   const stored = result.copies > 0 ? keys.length : (dots?.filter((some) => some !== undefined).length ?? 0);
   if (dots === undefined) return stored === 0 ? error : new ConcordError(error.code, error.message, { stored });
-  const { tokens } = new WriteReceipt(
-    digestKey,
-    keys,
-    dots.map((some) => (isOfCollection(some) ? some : asRepeatable(listOf(some)))),
-    result.copies,
-  );
+  const { tokens } = new WriteReceipt(digestKey, keys, dots.map(forRetry), result.copies);
   return new ConcordError(error.code, error.message, { cause: error.cause, tokens, stored });
+}
+
+function forRetry(dots: Dots): Dots {
+  if (isOfCollection(dots)) return dots;
+  const list = asRepeatable(listOf(dots));
+  return isSparing(dots) ? Object.assign([...list], { hidden: dots.hidden }) : list;
+}
+
+/** The siblings that the key holds after the operation, in their order, unless some are concurrent with it. */
+function dotsLeftBy(dots: Dots): readonly Dot[] {
+  const own = heldDots(listOf(dots));
+  return isSparing(dots) ? [...own, ...heldDots(dots.hidden)].sort(compareDots) : own;
+}
+
+function isSparing(dots: Dots): dots is SparingDots {
+  return dots !== undefined && "hidden" in dots;
 }
 
 function isOfCollection(dots: Dots): dots is CollectionDots {

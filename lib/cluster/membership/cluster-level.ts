@@ -41,6 +41,11 @@ export class ClusterLevel {
     return this.#isCurrent ? [] : this.#deps.members().filter(({ instance }) => !this.#upgraded.has(instance));
   }
 
+  /** Whether a member may run the last release. A lone node is below the level, but nobody holds it back. */
+  get isHeldBack(): boolean {
+    return !this.#isCurrent && this.behind.length > 0;
+  }
+
   /** True once after the rise. The caller must record it in the folder before it writes the batch. */
   takeUnsaved(): boolean {
     const isUnsaved = this.#isUnsaved;

@@ -18,8 +18,13 @@ export type Condition =
   | { readonly kind: "present" }
   /** The disk has lost the value. Of a collection, only the lost members are written. For a write with one operation. */
   | { readonly kind: "lost" }
-  /** `matching`: the key's tag is one of `tags`. `unmatched`: it is none of them, or the key is absent. */
-  | { readonly kind: "matching" | "unmatched"; readonly tags: readonly string[] }
+  /**
+   * The key's tag is one of `tags`. A put then counts as based on a read of that version, and leaves the values that the read has hidden.
+   * `onlyGuards`: the put replaces what it would without this condition.
+   */
+  | { readonly kind: "matching"; readonly tags: readonly string[]; readonly onlyGuards?: boolean }
+  /** The key's tag is none of `tags`, or the key is absent. */
+  | { readonly kind: "unmatched"; readonly tags: readonly string[] }
   /** All conditions must hold. */
   | { readonly kind: "all"; readonly conditions: readonly Condition[] };
 
@@ -69,6 +74,12 @@ export function isMetBy(condition: Condition, tag: (() => string) | undefined): 
     case "unmatched":
       return !isThere || !condition.tags.includes(tag());
   }
+}
+
+/** Whether the condition says which version the client has read. */
+export function namesRead(condition: Condition | undefined): boolean {
+  if (condition?.kind === "all") return condition.conditions.some(namesRead);
+  return condition?.kind === "matching" && condition.onlyGuards !== true;
 }
 
 /** The error message for a failed condition. */

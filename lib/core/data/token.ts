@@ -1,6 +1,9 @@
 /**
  * A token records which writes of a key a client has seen. A write with the token replaces exactly those, and none that arrived later.
  *
+ * If the read has hidden values of a conflict, a second list names those: `<shown>.<hidden>`. A write leaves them in place (store/spared.ts),
+ * unless it deletes the key, has a TTL, or resolves the conflict.
+ *
  * Clients treat it as opaque. It is sealed with a MAC that also covers the key, because a garbled token or one for another key could delete
  * the wrong values. The digest key is public, so the seal protects only against mistakes.
  */
@@ -34,9 +37,25 @@ export function encodeToken(digestKey: DigestKey, key: EntryKey, dots: readonly 
   return scratch.toString("base64url", 1, seal(digestKey, key, count));
 }
 
-/** Throws `invalid` unless a node of this cluster issued the token for this key. */
+export function withHidden(token: string, digestKey: DigestKey, key: EntryKey, hidden: readonly Dot[]): string {
+  return `${token}.${encodeToken(digestKey, key, hidden)}`;
+}
+
+/** The first list. Throws `invalid` unless a node of this cluster issued it for this key. */
 export function decodeToken(digestKey: DigestKey, key: EntryKey, token: string): Dot[] {
-  const bytes = Buffer.from(plainToken(token), "base64url");
+  const end = token.indexOf(".");
+  return decodeList(digestKey, key, end === -1 ? token : token.slice(0, end));
+}
+
+/** The second list; undefined if the read has hidden nothing. It is empty if only collections were hidden. Throws like `decodeToken`. */
+export function decodeHidden(digestKey: DigestKey, key: EntryKey, token: string): Dot[] | undefined {
+  const plain = plainToken(token);
+  const end = plain.indexOf(".");
+  return end === -1 ? undefined : decodeList(digestKey, key, plain.slice(end + 1));
+}
+
+function decodeList(digestKey: DigestKey, key: EntryKey, text: string): Dot[] {
+  const bytes = Buffer.from(text, "base64url");
   const count = (bytes.length - SEAL_BYTES) / DOT_BYTES;
   const hasValidLength = Number.isInteger(count) && count >= 0 && count <= TOKEN_DOTS_MAX;
   if (hasValidLength) bytes.copy(scratch, 1, 0, count * DOT_BYTES);
@@ -51,8 +70,8 @@ export function decodeToken(digestKey: DigestKey, key: EntryKey, token: string):
 
 /**
  * A client that saves a record sends its contested fields back unchanged, and has not decided on them. So the token of a client that has
- * read all alternatives has a suffix, and its write counts as a choice for each of those fields. `some`: the alternatives held only
- * contested members, and so does the write.
+ * read all alternatives has a suffix. Its write counts as a choice for each of those fields, and replaces the hidden list too. `some`: the
+ * alternatives held only contested members, and so does the write.
  */
 export type Resolves = "all" | "some";
 
@@ -63,7 +82,8 @@ export function resolvingToken({
   readonly token: string;
   readonly contested?: { readonly isPartial: boolean } | undefined;
 }): string {
-  return contested === undefined ? token : `${plainToken(token)}.${contested.isPartial ? "some" : "all"}`;
+  if (contested === undefined && !token.includes(".")) return token;
+  return `${plainToken(token)}.${contested?.isPartial === true ? "some" : "all"}`;
 }
 
 export function resolvesOf(token: string): Resolves | undefined {
@@ -111,6 +131,13 @@ export function seenList(held: readonly Dot[], more: readonly Dot[]): readonly D
     if (list.length >= TOKEN_DOTS_MAX) return held;
   }
   return list;
+}
+
+/** The one list of a client that has seen all that these two name. */
+export function joinLists(shown: readonly Dot[], hidden: readonly Dot[] | undefined): readonly Dot[] {
+  if (hidden === undefined) return shown;
+  const held = [...heldDots(shown), ...heldDots(hidden)];
+  return hasMoreThanHeld(shown) || hasMoreThanHeld(hidden) ? seenList(held, [...shown, ...hidden]) : held;
 }
 
 /** The list for a client that may have to retry its write. The write's dot appears three times to mark this. */

@@ -26,18 +26,17 @@ export const MERGED_BYTES_MAX = 12 * 1024 * 1024;
 
 /** Throws `too-large` if the value does not fit beside the kept siblings. `alongside`: other values from the same request. */
 export function checkWriteCapacity(kept: Siblings, value: Uint8Array, alongside: readonly Uint8Array[] = []): void {
-  if (kept.length === 0 && alongside.length === 0 && value.length <= ENTRY_BYTES_MAX) return;
+  const problem = writeCapacityError(kept, value, alongside);
+  if (problem !== undefined) throw new ConcordError("too-large", problem);
+}
+
+export function writeCapacityError(kept: Siblings, value: Uint8Array, alongside: readonly Uint8Array[] = []): string | undefined {
+  if (kept.length === 0 && alongside.length === 0 && value.length <= ENTRY_BYTES_MAX) return undefined;
   const values = [...kept.map((sibling) => sibling.value), ...alongside];
-  if (values.length >= SIBLINGS_WRITE_MAX) {
-    throw new ConcordError(
-      "too-large",
-      `the key holds ${values.length} concurrent values; read it and write with the token from that response`,
-    );
-  }
+  if (values.length >= SIBLINGS_WRITE_MAX)
+    return `the key holds ${values.length} concurrent values; read its siblings and write with the token from that response`;
   const bytes = values.reduce((sum, { length }) => sum + length, value.length);
-  if (bytes > ENTRY_BYTES_MAX) {
-    throw new ConcordError("too-large", `the key's values would take ${bytes} bytes; the limit is ${ENTRY_BYTES_MAX}`);
-  }
+  return bytes > ENTRY_BYTES_MAX ? `the key's values would take ${bytes} bytes; the limit is ${ENTRY_BYTES_MAX}` : undefined;
 }
 
 /** Only a client can end this refusal, by replacing some of the values. */

@@ -40,7 +40,7 @@ export function putValue(store: Store, key: EntryKey, write: LocalWrite, nowMs: 
   if (write.expiresAtMs !== 0 || !change.before.some(isReplacedTtl) || !store.level.isCurrent || store.history !== undefined) return change;
   const written = change.after.find(({ dot }) => sameDot(dot, change.dot))!;
   if (statedMsOf(written) !== 0 || (mergingOf(written) ?? plainNumberIn(written)) === undefined) return change;
-  return { ...inOneChange(change, setDeadline(store, key, [written], 0, nowMs, change.after)), dot: change.dot };
+  return { ...inOneChange(change, setDeadline(store, key, [written], 0, nowMs, change.after)), dot: change.dot, spared: change.spared };
 }
 
 /** A client's deletion. A concurrent increment repeats all of a counter's shares, so the deletion leaves a zero that cancels them. */

@@ -9,7 +9,7 @@ const amount = v.union([v.number(), v.string()]);
 
 const condition: v.GenericSchema = v.variant("kind", [
   v.object({ kind: v.picklist(["absent", "present", "lost"]) }),
-  v.object({ kind: v.picklist(["matching", "unmatched"]), tags: v.array(v.string()) }),
+  v.object({ kind: v.picklist(["matching", "unmatched"]), tags: v.array(v.string()), onlyGuards: flag }),
   v.object({ kind: v.literal("all"), conditions: v.array(v.lazy(() => condition)) }),
 ]);
 

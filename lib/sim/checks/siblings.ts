@@ -1,7 +1,7 @@
 /** What a client sees of a key's siblings. */
 import type { Dot } from "../../core/data/dot.ts";
-import type { Sibling } from "../../core/data/entry.ts";
-import { withoutTerms } from "../../core/data/lives.ts";
+import { byTime, type Sibling } from "../../core/data/entry.ts";
+import { groupsIn, isTerm, withoutTerms } from "../../core/data/lives.ts";
 
 /** The unexpired values with their terms, from which the ETag is computed. */
 export function shownIn(siblings: readonly Sibling[], nowMs: number): Sibling[] {
@@ -10,6 +10,17 @@ export function shownIn(siblings: readonly Sibling[], nowMs: number): Sibling[] 
 
 export function aliveIn(siblings: readonly Sibling[], nowMs: number): readonly Sibling[] {
   return withoutTerms(shownIn(siblings, nowMs));
+}
+
+/**
+ * What a write that is based on a read must leave: the eight latest values that differ from the visible one, and their terms. Simulated
+ * values are too small for the limit in bytes.
+ */
+export function hiddenIn(siblings: readonly Sibling[], nowMs: number): Sibling[] {
+  const [visible, ...others] = aliveIn(siblings, nowMs).toSorted((a, b) => byTime(b, a));
+  const values = others.filter(({ value }) => Buffer.compare(value, visible!.value) !== 0).slice(0, 8);
+  const groups = values.length === 0 ? [] : groupsIn(siblings).filter((group) => values.some((value) => group.includes(value)));
+  return [...values, ...groups.flatMap((group) => group.filter(isTerm))];
 }
 
 /** The siblings' dots, plus the original dots of touched values. */

@@ -192,7 +192,8 @@ export class Workers {
     const shown = read(this.#deps.world, machine, HEAD)?.shown;
     const changes = new Map(CELLS.filter(() => this.#prng.chance(0.4)).map((key) => [key, this.#prng.chance(0.3) ? undefined : head]));
     const acknowledge = this.#order.beginWrite(head, textOf(machine, HEAD), changes);
-    const condition = shown === undefined ? ({ kind: "absent" } as const) : ({ kind: "matching", tags: [shown.tag] } as const);
+    const condition =
+      shown === undefined ? ({ kind: "absent" } as const) : ({ kind: "matching", tags: [shown.tag], onlyGuards: true } as const);
     const cells = Array.from(changes, ([key, text]) => ({ key, value: text === undefined ? undefined : Buffer.from(text) }));
     const records: WriteRecord[] = [];
     try {

@@ -71,7 +71,15 @@ test("a touch changes the expiry of every sibling, resolves no conflict, and kee
   t.not(kv.get("k")!.tag, tag);
   t.is(receipt.tags[0], kv.get("k")!.tag);
   await kv.write([put("k", "4", { token: receipt.tokens[0] })]);
-  t.is(kv.get("k")!.siblings, 1, "its token names all that it wrote");
+  t.deepEqual(
+    kv.siblings("k").map((one) => [textOf(one), one.expiresAtMs]),
+    [
+      ["4", 0],
+      ["2", START_MS + 1_000],
+      ["1", START_MS + 1_000],
+    ],
+    "its token shows only the visible value",
+  );
   await kv.write([put("k", "5", { ttlMs: 10 })]);
   await kv.write([{ key: "k", value: undefined, touch: true }]);
   clock.advance(1_000_000);

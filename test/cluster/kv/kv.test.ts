@@ -121,7 +121,7 @@ test("a write or delete with a token removes only the values that the read saw",
   t.deepEqual(kv.siblings("k").map(textOf), ["2"]);
   await kv.write([put("k", "4", { beside: true })]);
   t.is(kv.siblings("k").length, 2);
-  await kv.write([put("k", "5", { token: kv.get("k")!.token })]);
+  await kv.write([put("k", "5", { token: kv.siblings("k")[1]!.token })]);
   t.deepEqual(kv.siblings("k").map(textOf), ["5"], "the token of any sibling covers all siblings");
   t.deepEqual((await kv.write([{ key: "k", value: undefined, token }])).changed, [false], "seen already");
 });

@@ -57,3 +57,12 @@ test("another client's write, or a value that was only read, is not mistaken for
   await t.throwsAsync(kv.write([put("1", { condition: absent, token })]), { code: "condition-failed" });
   t.is(textOf(kv.get("k")), '"other"');
 });
+
+test("the retry of a compare-and-set succeeds beside the value that it has spared, and spares it again", async (t) => {
+  const { kv, tooFew } = await alone();
+  await kv.write([put("1"), put("2", { beside: true })]);
+  const condition = { kind: "matching", tags: [kv.get("k")!.tag] } as const;
+  const token = await tooFew(put("3", { condition }));
+  await kv.write([put("3", { condition, token })]);
+  t.deepEqual(kv.siblings("k").map(textOf), ["3", "1"]);
+});

@@ -163,8 +163,8 @@ test("a write with the token of a conflict of types resolves it, and the chosen 
     for (const chosen of [0, 1]) {
       const nodes = await cross([], [shown], ["RPUSH k a b"]);
       const { kv } = nodes.nodes[0]!;
-      const { value, contentType, collection } = kv.siblings("k")[chosen]!;
-      await kv.write([{ key: "k", value, contentType, token: kv.get("k")!.token }]);
+      const { value, contentType, collection, token } = kv.siblings("k")[chosen]!;
+      await kv.write([{ key: "k", value, contentType, token }]);
       await nodes.converge();
       t.deepEqual([nodes.value(1)?.siblings, nodes.value(1)?.collection?.type], [1, collection?.type]);
       t.is(nodes.texts()[1], Buffer.from(value).toString());

@@ -192,7 +192,7 @@ test("a touch does not resurrect a deleted sibling, even after a restart", async
 
 test("below the cluster level, a copy does not resurrect a value that was deleted after a rebuild of the context", async (t) => {
   const nodes = await Placement.create(2, "latest");
-  for (const store of nodes.stores) store.level = { isCurrent: false };
+  for (const store of nodes.stores) store.level = { isCurrent: false, isHeldBack: true };
   const setTtl = (at: number, ttlMs: number) => nodes.apply(at, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
   nodes.put(1, "session");
   setTtl(1, 30_000);

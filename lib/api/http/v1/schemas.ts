@@ -116,7 +116,7 @@ export const ifNoneMatchRead = tags("304 if the key's ETag is one of these.");
 
 export const responseHeaders = {
   etag: v.pipe(v.string(), v.description("Identifies the key's state and changes with each write. Equal on all nodes that are in sync.")),
-  token: v.pipe(v.string(), v.description("Covers all values of the key. Send it with a write that replaces them.")),
+  token: v.pipe(v.string(), v.description("Names the values that the response shows. Send it with a write that replaces them.")),
   siblings: v.pipe(
     v.string(),
     v.description("How many different values the key holds, when there are several; its merge policy decides what is shown."),

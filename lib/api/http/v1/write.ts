@@ -63,7 +63,8 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
     summary: "Writes a value",
     description:
       "Stores any bytes with any media type. application/json is validated, and is what the base protocol calls a value. With a Concord-Token, " +
-      "only the values that the token covers are replaced, and newer ones stay as siblings. Without a token, all values on this node are replaced.",
+      "only the values that were shown with it are replaced, and newer ones stay as siblings. Values that a conflict has hidden stay too, also " +
+      "with only If-Match, unless the write has a TTL. Without either, all values on this node are replaced.",
     query: {
       db,
       type: v.optional(putType),

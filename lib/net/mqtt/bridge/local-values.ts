@@ -2,7 +2,7 @@
 import { siblingsIn } from "../../../core/data/codec.ts";
 import { isExpired, type Sibling } from "../../../core/data/entry.ts";
 import { entryAt, keyToBytes } from "../../../core/data/layout.ts";
-import { encodeToken } from "../../../core/data/token.ts";
+import { encodeToken, resolvingToken } from "../../../core/data/token.ts";
 import type { DigestKey } from "../../../core/data/digest.ts";
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
@@ -64,7 +64,7 @@ export class LocalValues {
     return {
       held: [...members.toReversed(), ...(plain?.held ?? [])],
       text: plain?.text ?? members[0]!.text,
-      token: shown.token,
+      token: resolvingToken({ token: shown.token }),
       isTooLarge: collections.some(isTooLarge),
     };
   }
