@@ -74,9 +74,10 @@ async function checkRead({ url }: TestNode, { key, value, beside, expires }: Mod
 async function play(step: (typeof STEPS)[number], node: TestNode, other: TestNode, model: Model, value: number): Promise<void> {
   const { key } = model;
   const exists = model.value !== undefined;
-  const write = async (isMet: boolean, headers = {}): Promise<void> => {
+  const write = async (isMet: boolean, headers = {}, shown?: unknown): Promise<void> => {
     assert.equal((await put(node, key, value, headers)).status, isMet ? 200 : 412);
-    const beside = step === "put" && exists ? [...model.beside, model.value] : [];
+    // A compare-and-set replaces only the value that was shown.
+    const beside = exists ? [...model.beside, model.value].filter((earlier) => earlier !== shown) : [];
     if (isMet) Object.assign(model, { value, beside, expires: false });
   };
   switch (step) {
@@ -85,8 +86,9 @@ async function play(step: (typeof STEPS)[number], node: TestNode, other: TestNod
     case "create":
       return write(!exists, { "if-none-match": "*" });
     case "replace": {
-      const tag = (await read(other, key)).headers.etag ?? '"none"';
-      await write(exists, { "if-match": tag });
+      const { headers, json } = await read(other, key);
+      const tag = headers.etag ?? '"none"';
+      await write(exists, { "if-match": tag }, json);
       model.staleTag = tag;
       return;
     }

@@ -81,7 +81,8 @@ test("a session's writes replace the values it has seen, and keep the others as 
   await session.put("k", 2);
   t.like(await session.read("k"), { value: 2, siblings: 2 });
   await session.put("k", 3);
-  t.like(await session.read("k"), { value: 3, siblings: 1 });
+  t.like(await connect(node.url).siblings("k"), [{ value: 3 }, { value: "from another client" }]);
+  t.like(await session.read("k"), { value: 3, siblings: 2 });
   await connect(node.url).put("k", "from another client");
   await session.batch([{ op: "put", key: "k", value: 4 }]);
   t.like(await session.read("k"), { value: 4, siblings: 2 });

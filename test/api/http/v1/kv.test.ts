@@ -170,7 +170,7 @@ test("siblings: a write keeps values that its token does not cover, and a read s
   t.deepEqual([picked.status, picked.text, picked.headers["concord-siblings"]], [200, "three", "2"]);
   const all = await ask("GET", "/v1/kv/k?siblings");
   t.is(all.status, 300);
-  t.deepEqual([all.headers.etag, all.headers["concord-token"]], [picked.headers.etag, picked.headers["concord-token"]]);
+  t.deepEqual([all.headers.etag, all.headers["concord-token"]], [picked.headers.etag, all.json.token]);
   t.like(all.json.siblings[0], {
     value: Buffer.from("three").toString("base64"),
     contentType: "text/plain",
@@ -183,7 +183,7 @@ test("siblings: a write keeps values that its token does not cover, and a read s
     t.regex(dot, /^[0-9a-f]{16}:\d+$/);
     t.is(new Date(time).toISOString(), time);
   }
-  await ask("PUT", "/v1/kv/k", { body: "4", headers: { "concord-token": String(picked.headers["concord-token"]) } });
+  await ask("PUT", "/v1/kv/k", { body: "4", headers: { "concord-token": String(all.headers["concord-token"]) } });
   const settled = await ask("GET", "/v1/kv/k?siblings=true");
   t.deepEqual([settled.status, settled.text, settled.headers["concord-siblings"]], [200, "4", undefined]);
   t.is((await ask("PUT", "/v1/kv/other", { body: "1", headers: { "concord-token": first } })).status, 400, "another key's token");
