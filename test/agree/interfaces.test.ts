@@ -28,7 +28,12 @@ test("every route answers as for ordinary keys, except where a key would get a s
       ...["PUT /v1/kv/lock:a: 412", "GET /v1/kv/lock:a: 200", "GET /v1/kv/lock:a?siblings: 200"],
       // Every read is up to date, and a majority stores every write, so r, w and tokens ask for nothing more.
       ...["GET /v1/kv/lock:a?r=2: 200", "GET /v1/kv/lock:a?: 200", "GET /v1/kv/lock:a?: 200"],
-      ...["GET /v1/why/lock:a: 200", "GET /v1/conflicts?prefix=lock:: 200", "PUT /v1/kv/lock:b?w=2: 200"],
+      ...[
+        "GET /v1/why/lock:a: 200",
+        "GET /v1/conflicts?prefix=lock:: 200",
+        "HEAD /v1/kv/lock:a?siblings: 200",
+        "PUT /v1/kv/lock:b?w=2: 200",
+      ],
     ],
   );
   t.is(agreed.kv.status().keys, 0);

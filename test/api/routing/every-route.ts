@@ -25,7 +25,7 @@ export async function useEveryRoute(url: string, p: string): Promise<string[]> {
   await call("HEAD", key);
   await call("GET", `/v1/why/${p}a`);
   await call("GET", `/v1/conflicts?prefix=${p}`);
-  await call("PUT", key, "5", { "concord-token": (await call("HEAD", key)).headers["concord-token"] as string });
+  await call("PUT", key, "5", { "concord-token": (await call("HEAD", `${key}?siblings`)).headers["concord-token"] as string });
   await call("PUT", `/v1/kv/${p}b`, "1");
   await call("PUT", `/v1/kv/${p}b?w=2`, "1");
   await call("PUT", `/v1/kv/${p}b`, "{");
