@@ -9,7 +9,7 @@ import { NativeWriter } from "../../lib/client/formats/native-format.ts";
 import { inChunks } from "../client/formats/read.ts";
 import { longTestIf } from "../support/long.ts";
 import { startTestNode } from "../support/nodes.ts";
-import { holdsAsync } from "../support/property.ts";
+import { holds } from "../support/property.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { runWithStreams } from "./terminal.ts";
 
@@ -93,7 +93,7 @@ for (const [name, { flags = [], stored = json, write }] of Object.entries(WRITER
         const held = node.kv.list({ limit: 1_000 }).entries.map(({ key, value }) => [key, Buffer.from(value.value).toString()] as const);
         assert.deepEqual(new Map(held), new Map(entries.map(([key, value]) => [key, stored(value)])));
       });
-      await holdsAsync(t, property, { numRuns: 12 });
+      await holds(t, property, { numRuns: 12 });
     },
   );
 }

@@ -3,7 +3,7 @@ import test from "ava";
 import * as fc from "fast-check";
 import type { Storage, StorageCount } from "../../lib/core/ports.ts";
 import { rowsOf, text, type Row, type StorageEngine } from "./storage-engine.ts";
-import { holdsAsync } from "../support/property.ts";
+import { holds } from "../support/property.ts";
 
 export function testModel(engine: StorageEngine): void {
   const key = fc.array(fc.constantFrom("\x00", "a", "b", "\xff"), { minLength: 1, maxLength: 4 }).map((parts) => parts.join(""));
@@ -19,7 +19,7 @@ export function testModel(engine: StorageEngine): void {
   );
 
   test(`${engine.name}: behaves as a sorted map does`, async (t) => {
-    await holdsAsync(
+    await holds(
       t,
       fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
         const opened = await engine.open(t);

@@ -11,7 +11,7 @@ import { runWithStreams } from "../cmd/terminal.ts";
 import { send } from "../support/http.ts";
 import { longTest, longTestIf } from "../support/long.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
-import { anyCharacter, holdsAsync } from "../support/property.ts";
+import { anyCharacter, holds } from "../support/property.ts";
 import { DAY_SECONDS, type Words } from "./kinds.ts";
 
 /** A value with its media type, or Redis commands without their key. */
@@ -190,7 +190,7 @@ for (const [name, way] of Object.entries(WAYS))
       }
       if (way.keepsItsOwn === true) assert.equal(source.kv.hash(), hash);
     });
-    await holdsAsync(t, property, { numRuns: 60 });
+    await holds(t, property, { numRuns: 60 });
   });
 
 longTest("values of the largest size, and larger collections, fit POST /store", async (t) => {

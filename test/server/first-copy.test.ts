@@ -11,7 +11,7 @@ import { longTest } from "../support/long.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { connect } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
-import { holdsAsync, SEED } from "../support/property.ts";
+import { holds, SEED } from "../support/property.ts";
 
 async function startSource(t: ExecutionContext, lines: readonly string[], options: Partial<ServeOptions> = {}): Promise<TestNode> {
   const source = await startTestNode(t, options);
@@ -91,7 +91,7 @@ test("a collection of any size is fetched whole, and its neighbours are not", as
     t.is(JSON.stringify(fields), JSON.stringify(await write("HGETALL", key)));
     t.is(node.kv.get(`${key}!`), undefined);
   });
-  await holdsAsync(t, property, { numRuns: 4, examples: [[[2_100, 400]], [[1_000, 1]]] });
+  await holds(t, property, { numRuns: 4, examples: [[[2_100, 400]], [[1_000, 1]]] });
   await finish();
 });
 

@@ -5,7 +5,7 @@ import * as fc from "fast-check";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { send, sendRaw } from "../support/http.ts";
 import { startProxiedCluster, until, type TestNode } from "../support/nodes.ts";
-import { holdsAsync } from "../support/property.ts";
+import { holds } from "../support/property.ts";
 import { openProxy } from "../support/proxy.ts";
 import { RING, settled } from "../support/rings.ts";
 
@@ -124,7 +124,7 @@ for (const [mode, options] of Object.entries(MODES)) {
       }
       for (const node of nodes) await play("read", node, first, model, 0);
     });
-    await holdsAsync(t, property);
+    await holds(t, property);
     t.true(staleSteps > 0, "some requests have met an outdated copy");
   });
 

@@ -8,7 +8,7 @@ import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { put, rowsOf, type Row } from "../contract/storage-engine.ts";
-import { holdsAsync } from "../support/property.ts";
+import { holds } from "../support/property.ts";
 
 const KEYSTONE = "m";
 const ALL = ["", "\xff"] as const;
@@ -38,7 +38,7 @@ const hasStone = (rows: readonly Row[]): boolean => rows.some(([key]) => key ===
 
 test("a checkpoint in parts writes the same rows, and the keystone is absent between parts", async (t) => {
   const names = fc.uniqueArray(fc.constantFrom(..."abcdefghijklnopqrstuvwxyz"), { minLength: 1 });
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(names, fc.integer({ min: 1, max: 9 }), fc.boolean(), async (keys, partRows, changesStone) => {
       const rows = [...keys, ...(changesStone ? [KEYSTONE] : [])].sort().map((key) => put(key, "new"));
@@ -63,7 +63,7 @@ test("a checkpoint in parts writes the same rows, and the keystone is absent bet
 });
 
 test("each part of a large checkpoint covers one key range", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(
       fc.uniqueArray(fc.nat(9_999), { minLength: 1, maxLength: 400 }),

@@ -5,13 +5,13 @@ import { createKeyOrder } from "../../lib/storage/memory/key-order.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { BLOCKS, CountBlocks } from "../../lib/storage/wal/count-blocks.ts";
 import { compared } from "../support/explained.ts";
-import { holdsAsync } from "../support/property.ts";
+import { holds } from "../support/property.ts";
 import { countInSmallSteps } from "../support/small-steps.ts";
 import { COUNT_LAW, openSmallWal } from "./count-law.ts";
 
 test.serial("counts equal a plain walk, through checkpoints, large batches and damage", async (t) => {
   t.teardown(countInSmallSteps());
-  await holdsAsync(t, COUNT_LAW, { numRuns: 200 });
+  await holds(t, COUNT_LAW, { numRuns: 200 });
 });
 
 test.serial("a row that has vanished is no longer counted once any damage was seen", async (t) => {

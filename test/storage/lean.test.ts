@@ -22,7 +22,7 @@ import { NO_ORIGIN, ORIGIN_PREFIXES, Origins, ORIGINS_MAX } from "../../lib/stor
 import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { put, remove, text } from "../contract/storage-engine.ts";
 import { createRandom } from "../support/deterministic.ts";
-import { holdsAsync } from "../support/property.ts";
+import { holds } from "../support/property.ts";
 import { damage, inconsistencies, json, stateOf, textsOf } from "../support/stores.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 
@@ -98,7 +98,7 @@ test("a file reads like a plain storage, also after it is opened again", async (
       }
     }
   });
-  await holdsAsync(t, property, { numRuns: 80 });
+  await holds(t, property, { numRuns: 80 });
 });
 
 test("bytes that are almost a record come back unchanged", async (t) => {
@@ -221,7 +221,7 @@ for (const when of ["stopped", "running"] as const) {
         assert.deepEqual([shown(walk(file)), inconsistencies(opened.store)], [rows, []]);
       },
     );
-    await holdsAsync(t, property, { numRuns: 40 });
+    await holds(t, property, { numRuns: 40 });
   });
 }
 
@@ -244,7 +244,7 @@ test("if both copies of an origin break, its keys wait for a peer and are not de
     await persist();
     assert.deepEqual(stateOf((await openOn(file, 4)).store).entries, stateOf(peer).entries);
   });
-  await holdsAsync(t, property, { numRuns: 20 });
+  await holds(t, property, { numRuns: 20 });
 });
 
 test("a row whose key is damaged into an index key does not block a range", async (t) => {

@@ -14,7 +14,7 @@ import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { Overlaid } from "../../lib/storage/wal/overlaid.ts";
 import { RowOrder } from "../../lib/storage/wal/row-order.ts";
 import { put, rowsOf, text } from "../contract/storage-engine.ts";
-import { holds, holdsAsync } from "../support/property.ts";
+import { holds } from "../support/property.ts";
 
 const ALL = ["", "\xff"] as const;
 const [ONE, OTHER] = ["aaaaaaaa", "aaaaaaa\xff"];
@@ -53,7 +53,7 @@ async function storageOf(...batches: readonly (readonly StorageChange[])[]): Pro
 
 test("ranges in both directions and counts match a storage that received every batch", async (t) => {
   const asked = fc.array(fc.tuple(fc.oneof(key, fc.constant("")), fc.oneof(key, fc.constant("\xff")), fc.nat(12)), { minLength: 4 });
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(batch, batch, batch, batch, asked, async (stored, older, newer, newest, ranges) => {
       const [tree, whole] = [await storageOf(stored), await storageOf(stored, older, newer, newest)];
@@ -98,7 +98,7 @@ test("a page reads few LMDB rows beyond its end, even if all are overwritten", a
 });
 
 test("a checkpoint gives the same result as writing each batch", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(batch, batch, batch, fc.integer({ min: 1, max: 9 }), async (stored, first, second, rangeRows) => {
       const below = await storageOf(stored);

@@ -21,7 +21,7 @@ import { ValueCache } from "../../lib/storage/lmdb/value-cache.ts";
 import { fill } from "../contract/full-disk.ts";
 import { bytes, put, rowsOf, type Row } from "../contract/storage-engine.ts";
 import { testStorage } from "../contract/storage.ts";
-import { holds, holdsAsync } from "../support/property.ts";
+import { holds } from "../support/property.ts";
 import { compared } from "../support/explained.ts";
 
 /** Small enough that every run switches segments many times. */
@@ -230,7 +230,7 @@ const life = fc.record({ crashAt: fc.integer({ min: 0, max: 40 }), bursts: fc.ar
 
 test("after any crash, all acknowledged batches and a prefix of the others are present", async (t) => {
   let longest = 0;
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.array(life, { minLength: 1, maxLength: 6 }), fc.nat(), async (lives, seed) => {
       const limits = seed % 2 === 0 ? LIMITS : BURSTS;
@@ -352,7 +352,7 @@ test("records that were checkpointed raise no doubt, and a doubt outlasts the ne
 test("a corrupted WAL yields a prefix of the writes or is rejected", async (t) => {
   const damage = fc.record({ at: fc.nat(), bytes: fc.uint8Array({ minLength: 1, maxLength: 600 }) });
   let [refused, shorter] = [0, 0];
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(
       fc.array(fc.nat(3_000), { minLength: 1, maxLength: 8 }),

@@ -25,9 +25,6 @@ export async function holds<T>(t: ExecutionContext, property: fc.Property<T>, pa
   await t.notThrowsAsync(fc.assert(property, withDefaults(parameters)));
 }
 
-/** fast-check runs both kinds of predicate in the same way. */
-export const holdsAsync = holds;
-
 const SURROGATES = { first: 0xd800, count: 0x800 };
 
 /** Any Unicode scalar value, for `fc.string({ unit: anyCharacter })`. The built-in `unit: "binary"` takes a second to initialise. */

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from "ava";
 import * as fc from "fast-check";
 import { startTestNode } from "../../support/nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { startRedisServer } from "./compare.ts";
 import { connectLines, connectResp, type Resp, type Send } from "./resp-client.ts";
 
@@ -52,7 +52,7 @@ test("a damaged HyperLogLog is counted or refused as by Redis, and a refused one
     const refusals = [await node("PFADD", "h", "new"), await node("PFMERGE", "h", "none"), await node("PFMERGE", "none", "h")];
     return [expected, ...refusals].every((reply) => reply === actual) && (await node("GET", "h")) === `$${damaged}`;
   });
-  await holdsAsync(t, property, { seed: 1, numRuns: 300, plugins: [fc.unbiased()] });
+  await holds(t, property, { seed: 1, numRuns: 300, plugins: [fc.unbiased()] });
   t.is(await node("EXISTS", "none"), ":0");
 });
 

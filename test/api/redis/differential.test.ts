@@ -7,7 +7,7 @@ import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { BINARY_KEY_BYTES } from "../../../lib/core/data/binary-keys.ts";
 import { ageWithEachBatch, MANY_RESTARTS } from "../../support/aging.ts";
 import { startTestNode } from "../../support/nodes.ts";
-import { SEED, holdsAsync } from "../../support/property.ts";
+import { SEED, holds } from "../../support/property.ts";
 import { countInSmallSteps } from "../../support/small-steps.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { findMismatches, startRedisServer } from "./compare.ts";
@@ -45,25 +45,25 @@ for (const protocol of ["2", "3"]) {
     const [redis, node] = await (await startBoth(t))(protocol);
     t.log(`SEED=${SEED}`);
     const property = fc.asyncProperty(anyProgram, (program) => assertSame(redis, node, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
+    await holds(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 
   test(`random programs with lists, sorted sets and databases get the same replies in RESP${protocol}`, async (t) => {
     const [redis, node] = await (await startBoth(t))(protocol);
     const property = fc.asyncProperty(anyOrderedProgram, (program) => assertSame(redis, node, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
+    await holds(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 
   test(`random programs with consumer groups get the same replies in RESP${protocol}`, async (t) => {
     const [redis, node] = await (await startBoth(t))(protocol);
     const property = fc.asyncProperty(anyGroupProgram, (program) => assertSame(redis, node, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
+    await holds(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 
   test(`random programs with streams get the same replies in RESP${protocol}`, async (t) => {
     const [redis, node] = await (await startBoth(t))(protocol);
     const property = fc.asyncProperty(anyStreamProgram, (program) => assertSame(redis, node, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
+    await holds(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 }
 
@@ -79,7 +79,7 @@ test.serial("random programs with lists and sorted sets get the same replies whe
     commands: step.commands.flatMap((words) => (isRead(words) ? [words, words, words] : [words])),
   });
   const property = fc.asyncProperty(anyOrderedProgram, (program) => assertSame(redis, node, [...first, ...program.map(readThrice)]));
-  await holdsAsync(t, property, { numRuns: RUNS / 2, plugins: [fc.unbiased()] });
+  await holds(t, property, { numRuns: RUNS / 2, plugins: [fc.unbiased()] });
 });
 
 test("the test of growth has a sample of each command that Redis documents as O(1) or O(log N)", async (t) => {
@@ -116,14 +116,14 @@ for (const protocol of ["2", "3"]) {
     const [redis, node] = (await (await startBoth(t))(protocol)).map(renaming);
     const programs = fc.oneof(anyProgram, anyOrderedProgram, anyStreamProgram, anyBinaryProgram);
     const property = fc.asyncProperty(programs, (program) => assertSame(redis!, node!, program));
-    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
+    await holds(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, plugins: [fc.unbiased()] });
   });
 }
 
 test("random programs with bits and HyperLogLogs get the same replies", async (t) => {
   const [redis, node] = await (await startBoth(t))();
   const property = fc.asyncProperty(anyBinaryProgram, (program) => assertSame(redis, node, program));
-  await holdsAsync(t, property, { numRuns: RUNS, plugins: [fc.unbiased()] });
+  await holds(t, property, { numRuns: RUNS, plugins: [fc.unbiased()] });
 });
 
 test("random programs get the same replies with a new incarnation for each command, also on keys that many have written", async (t) => {
@@ -139,8 +139,8 @@ test("random programs get the same replies with a new incarnation for each comma
   const after = (past: Step[]) => fc.asyncProperty(programs, (program) => assertSame(redis, oneByOne, [...past, ...program]));
   const writesOf = (n: number) => `INCR a; HINCRBY h f 1; HSET h f${n} 1; SADD s m${n}; RPUSH l ${n}; ZADD z ${n} m${n}; XADD x 0-${n} f 1`;
   const past = Array.from({ length: MANY_RESTARTS }, (_, n) => programOf(writesOf(n + 1))).flat();
-  await holdsAsync(t, after([]), { numRuns: RUNS, plugins: [fc.unbiased()] });
-  await holdsAsync(t, after(past), { numRuns: 6, plugins: [fc.unbiased()] });
+  await holds(t, after([]), { numRuns: RUNS, plugins: [fc.unbiased()] });
+  await holds(t, after(past), { numRuns: 6, plugins: [fc.unbiased()] });
 });
 
 const CORNER_CASES = [

@@ -8,7 +8,7 @@ import { commitTo, localBackend } from "../../../lib/core/transactions/backend.t
 import { Draft, type KeyAccess } from "../../../lib/core/transactions/draft.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode } from "../../support/driven-nodes.ts";
-import { holds, holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 
 const ttlMs = fc.constantFrom(undefined, 5_000, 60_000);
 const bytes = (text: string) => Buffer.from(text);
@@ -69,7 +69,7 @@ async function applyEach(kv: KeyAccess, operations: readonly KeyOperation[]): Pr
 }
 
 test("a draft reads and commits the same state as its operations applied one by one", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.array(anyOperation, { maxLength: 5 }), fc.array(anyOperation, { maxLength: 8 }), async (before, operations) => {
       const clock = createClock();

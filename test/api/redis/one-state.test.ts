@@ -14,7 +14,7 @@ import { startWithPrimary } from "../../server/primary/support.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenCluster, createDrivenNode, createHeldStorage, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { longTest, longTestIf } from "../../support/long.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import {
@@ -129,7 +129,7 @@ async function fitsInEveryRun(t: ExecutionContext, calls: readonly Call[], numRu
     for (const { sentAt, answeredAt } of histories[0]!)
       if (histories[3]!.filter((write) => write.sentAt > sentAt && write.answeredAt < answeredAt).length > 2) undoneMeanwhile++;
   });
-  await holdsAsync(t, property, { numRuns, plugins: [fc.unbiased()], endOnFailure: true });
+  await holds(t, property, { numRuns, plugins: [fc.unbiased()], endOnFailure: true });
   if (passSecond !== undefined) t.true(undoneMeanwhile > 0, "writes landed, and were undone, during other requests");
 }
 

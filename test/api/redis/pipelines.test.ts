@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from "ava";
 import * as fc from "fast-check";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { longTest } from "../../support/long.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { startQuietPair, startTestNode, until } from "../../support/nodes.ts";
 import { testInModes } from "./modes.ts";
 import { connectLines, connectResp, type SendLine } from "./resp-client.ts";
@@ -73,7 +73,7 @@ testInModes("each command of a pipeline has the reply that it has alone", async 
     for (const line of on(++keys)) alone.push(await send(line));
     assert.deepEqual(await pipeline(send, on(++keys)), alone);
   });
-  await holdsAsync(t, property);
+  await holds(t, property);
 });
 
 test("EXPIRE takes an empty object for absent, unless a write before it in the pipeline fills it", async (t) => {

@@ -10,7 +10,7 @@ import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
 import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { createDouble, routerOver, startRoutedNode } from "../../support/remote-double.ts";
 import { findMismatches, type Mismatch } from "../redis/compare.ts";
 import { DIFFERENCES } from "../redis/differences.ts";
@@ -53,7 +53,7 @@ for (const kind of ["agreed", "ring"] as const) {
         assert.ok(isWording || (kind === "agreed" && isMemberOrder(mismatch)), JSON.stringify({ ...mismatch, earlier: undefined }));
       }
     });
-    await holdsAsync(t, property, { numRuns: 25, plugins: [fc.unbiased()] });
+    await holds(t, property, { numRuns: 25, plugins: [fc.unbiased()] });
     t.is(routed.kv.status().keys, 0);
   });
 }

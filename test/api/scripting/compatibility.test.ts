@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test, { type ExecutionContext } from "ava";
 import * as fc from "fast-check";
 import { startTestNode } from "../../support/nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { startRedisServer } from "../redis/compare.ts";
 import { connectResp, type Resp, type Send } from "../redis/resp-client.ts";
 
@@ -127,7 +127,7 @@ test.serial("integers of up to 64 bits are formatted and parsed alike", async (t
     const signed = pattern.replace(/.>$/, "d>");
     assert.deepEqual(...(await both("EVAL", "return string.format(ARGV[1], -ARGV[2])", "0", signed, String(small))), `${signed} -${small}`);
   });
-  await holdsAsync(t, law, { numRuns: 150 });
+  await holds(t, law, { numRuns: 150 });
 });
 
 test.serial("struct packs, unpacks and measures any layout alike", async (t) => {
@@ -150,7 +150,7 @@ test.serial("struct packs, unpacks and measures any layout alike", async (t) => 
     const args = [fields.map(([option]) => option).join(""), ...fields.flatMap(([, ...values]) => values)];
     assert.deepEqual(...(await both("EVAL", script, "0", ...args)));
   });
-  await holdsAsync(t, law, { numRuns: 500 });
+  await holds(t, law, { numRuns: 500 });
 });
 
 test.serial("a time to live is accepted as far as in Redis, and shortened to 100 years", async (t) => {
@@ -223,5 +223,5 @@ test("a random script that ignores replies ends at its first failed command, wit
     const state = "return {redis.call('GET', 'n'), redis.call('LRANGE', 'l', 0, -1), redis.call('HLEN', 'h')}";
     for (const one of [script, state]) assert.deepEqual(...(await both("EVAL", one, "0")));
   });
-  await holdsAsync(t, property, { numRuns: 300 });
+  await holds(t, property, { numRuns: 300 });
 });

@@ -16,7 +16,7 @@ import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenCluster, createDrivenNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { longTest } from "../../support/long.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
 import { related } from "../../support/explained.ts";
 
@@ -128,7 +128,7 @@ longTest("random scripts, transactions and pops give the same replies and data i
     const requests = makers.map((make, at) => make(at));
     await compare(requests, isFull);
   });
-  await holdsAsync(t, property, { numRuns: 20, endOnFailure: true });
+  await holds(t, property, { numRuns: 20, endOnFailure: true });
 });
 
 test.serial("keys that expire during a commit make no other script fail", async (t) => {

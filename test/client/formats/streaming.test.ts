@@ -6,7 +6,7 @@ import { JsonSplitter, type Part } from "../../../lib/client/formats/json-splitt
 import { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { FormatError } from "../../../lib/client/formats/records.ts";
 import { longTest } from "../../support/long.ts";
-import { holds, holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { pair, read } from "./read.ts";
 
 const chunkSizes = fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1 });
@@ -44,7 +44,7 @@ test("any file, valid or not, gives the same records, warnings and errors in any
       });
     assert.deepEqual(await outcome(sizes), await outcome([bytes.length + 1]));
   });
-  await holdsAsync(t, property, { numRuns: 1_500 });
+  await holds(t, property, { numRuns: 1_500 });
 });
 
 test("the JSON splitter finds the parts that JSON.parse finds", async (t) => {
@@ -143,7 +143,7 @@ test("an unquoted TSV keeps its rows, wherever its quotes are", async (t) => {
     const exact = rows.map(([a, b], at) => pair(String(at), JSON.stringify({ a, b })));
     if (!String(warnings).includes("were removed")) assert.deepEqual(lines, exact);
   });
-  await holdsAsync(t, property, { numRuns: 200 });
+  await holds(t, property, { numRuns: 200 });
   const { lines } = await read(`key\tvalue\n${`k\t${"v".repeat(1_000)}\n`.repeat(300)}a\t"x\nb\ty"\n`);
   t.is(lines.length, 302, "also beyond the sample");
 });

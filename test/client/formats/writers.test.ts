@@ -6,7 +6,7 @@ import * as fc from "fast-check";
 import { NativeWriter } from "../../../lib/client/formats/native-format.ts";
 import { FormatError } from "../../../lib/client/formats/records.ts";
 import { LOSSY_FORMATS, LossyWriter } from "../../../lib/client/formats/writers.ts";
-import { anyCharacter, holdsAsync } from "../../support/property.ts";
+import { anyCharacter, holds } from "../../support/property.ts";
 import { pair, read } from "./read.ts";
 
 const LINES = [pair("a", '"é"'), pair("b", "2")];
@@ -52,7 +52,7 @@ test("JSON and CSV exports are read back to the same values, without warnings", 
     const result = await read(write(format, lines).text);
     assert.deepEqual([result.lines, result.warnings], [lines, []]);
   });
-  await holdsAsync(t, property, { numRuns: 200 });
+  await holds(t, property, { numRuns: 200 });
 });
 
 test("an env export is read back to the same strings", async (t) => {
@@ -60,7 +60,7 @@ test("an env export is read back to the same strings", async (t) => {
     const { text } = write("env", [pair("app/A", JSON.stringify(value))], "app/");
     assert.deepEqual((await read(text)).lines, [pair("A", JSON.stringify(value))]);
   });
-  await holdsAsync(t, property);
+  await holds(t, property);
 });
 
 test("a shell reads an env export to the same strings; the export warns where dotenv will not", (t) => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import * as fc from "fast-check";
 import { readEvents, type StreamEvent } from "../../../lib/client/sdk/watch.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 
 async function* chunksOf(text: string, cuts: readonly number[] = []): AsyncGenerator<Uint8Array> {
   const bytes = Buffer.from(text);
@@ -31,7 +31,7 @@ test("events parse the same for any chunking, and a truncated event is dropped",
     { id: "a-2", event: "message", data: "" },
     { id: "a-2", event: "delete", data: "x" },
   ];
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.array(fc.nat({ max: Buffer.byteLength(STREAM) }), { maxLength: 12 }), async (cuts) => {
       assert.deepEqual(await collect(readEvents(chunksOf(STREAM, cuts))), expected);

@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { elementsIn, nameIn, slicesOf, valuesAsTexts } from "../../../lib/client/sdk/json-text.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
-import { holdsAsync, holds } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 
 const json = fc.tuple(fc.jsonValue(), fc.constantFrom(undefined, 1)).map(([value, indent]) => JSON.stringify(value, undefined, indent));
 
@@ -43,7 +43,7 @@ async function elementsOf(text: string, sizes: readonly number[] = [1]): Promise
 
 test("a streamed array parses the same for any chunking, and truncation is an error", async (t) => {
   const chunkSizes = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 5 });
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.array(json, { maxLength: 6 }), chunkSizes, fc.constantFrom("", "\n", "  "), async (texts, sizes, space) => {
       t.deepEqual(await elementsOf(`${space}[${texts.join(`${space},${space}`)}${space}]${space}`, sizes), texts);

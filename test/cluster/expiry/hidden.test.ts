@@ -2,12 +2,12 @@
 import test from "ava";
 import { CommandNodes } from "../../core/collections/command-nodes.ts";
 import { compared } from "../../support/explained.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { EXPIRY_LAWS } from "./laws.ts";
 
 for (const { title, property, numRuns, reached } of EXPIRY_LAWS)
   test.serial(title, async (t) => {
-    await holdsAsync(t, property, { numRuns });
+    await holds(t, property, { numRuns });
     for (const count of Object.values(reached)) t.true(...compared(count, ">", 0));
   });
 

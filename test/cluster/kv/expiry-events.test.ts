@@ -4,7 +4,7 @@ import test from "ava";
 import * as fc from "fast-check";
 import { change, rowKeys, set, startNodes, write } from "../../core/collections/support.ts";
 import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { ScenarioCluster } from "../primary/scenario-cluster.ts";
 
 function kindsAt({ kv }: Pick<DrivenNode, "kv">): string[] {
@@ -118,7 +118,7 @@ test("after each tick, a watcher knows whether the key is readable, and an expir
       }
     }
   });
-  await holdsAsync(t, property, { numRuns: 100 });
+  await holds(t, property, { numRuns: 100 });
 });
 
 const ONE = Buffer.from("1");

@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import type { KvRangeOptions } from "../../../lib/core/interface/kv.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode } from "../../support/driven-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { compared } from "../../support/explained.ts";
 
 const text = fc.array(fc.constantFrom("a", "b", "/", "é", "\u{1f642}"), { minLength: 1, maxLength: 5 }).map((parts) => parts.join(""));
@@ -38,7 +38,7 @@ function expected(keys: readonly string[], { prefix = "", start = "", end, rever
 }
 
 test("pages contain every key and folder once and in order, for any options", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(
       fc.uniqueArray(text, { maxLength: 40 }),

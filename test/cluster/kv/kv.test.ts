@@ -12,7 +12,7 @@ import type { Node } from "../../../lib/cluster/node/node.ts";
 import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import { createClock, START_MS } from "../../support/deterministic.ts";
 import { createDrivenCluster, createDrivenNode, createHeldStorage, flushMicrotasks } from "../../support/driven-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { json } from "../../support/stores.ts";
 
 const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({
@@ -148,7 +148,7 @@ test("get shows one of the siblings, the same one that siblings shows first", as
 const name = fc.string({ unit: fc.constantFrom("a", "b", "é", "è", "鍵", "🔑", "\u{10ffff}", "\x7f"), minLength: 1, maxLength: 4 });
 
 test("list returns each key with the prefix once, in byte order, page by page", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(
       fc.uniqueArray(name, { maxLength: 25, size: "max" }),

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import * as fc from "fast-check";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { playText } from "./scenario.ts";
 
 /** d does not vote, and e replaces c. Both c and d keep their folders, which have seen a deletion and a higher term. */
@@ -34,7 +34,7 @@ const CHECKS = [
 
 test("a restore ends with the data of its backup, and leaves the old folders alone, whatever starts, crashes and meets", async (t) => {
   const restored = fc.subarray(["b", "e"]).map((more) => ["a", ...more].map((name) => `restore ${name}`));
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(restored, fc.array(step, { maxLength: 25, size: "max" }), async (restores, steps) => {
       const { text, violation } = await playText([...BEFORE, ...restores, ...steps, ...AFTER, ...CHECKS].join("\n"));

@@ -8,7 +8,7 @@ import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/push/push.ts";
 import { Pusher } from "../../../lib/cluster/push/pusher.ts";
 import { at } from "../../support/deterministic.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { compared } from "../../support/explained.ts";
 
@@ -187,7 +187,7 @@ test("under any loss, delay and duplication, a follower without a gap holds a pr
   let advances = 0;
   const keys = fc.subarray(["k", "l", "m", "n"], { minLength: 1 });
   const action = fc.tuple(fc.constantFrom("write", "flush", "deliver", "acknowledge", "tick"), keys, fc.nat());
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.array(action, { maxLength: 80, size: "max" }), async (actions) => {
       const { store, pusher, peers, write } = await createBench();

@@ -17,7 +17,7 @@ import { ANSWER_BYTES } from "../../../lib/cluster/repair/answer.ts";
 import { LargeDots } from "../../../lib/cluster/repair/answer-page.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { histories } from "../../support/histories.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { dots, json, liveDots, openTestStore } from "../../support/stores.ts";
 import { World } from "../../support/world.ts";
 import { answerRequest } from "../../support/repair-answer.ts";
@@ -108,7 +108,7 @@ test("remembered deletions are listed under their keys", async (t) => {
 
 test("pages of any size are bounded and cover the same dots, and only the last is a snapshot", async (t) => {
   const anyPages = fc.constantFrom(1, 60, 200, 1000, ANSWER_BYTES);
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(histories({ sides: 2, steps: 40, repairs: true }), anyPages, async (steps, bytesMax) => {
       const world = await World.create(2, 3);

@@ -11,7 +11,7 @@ import type { RepairAnswer } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd } from "../../support/world.ts";
 import { compared, related } from "../../support/explained.ts";
@@ -94,7 +94,7 @@ const happening = fc.oneof(
 );
 
 test("both sides converge for any timing of pages and of writes between slices", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.array(happening, { minLength: 10, maxLength: 60, size: "max" }), fc.boolean(), async (happenings, isDelta) => {
       const [a, b] = await createPair(1300);

@@ -5,7 +5,7 @@
 import test from "ava";
 import * as fc from "fast-check";
 import { histories } from "../../support/histories.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { World } from "../../support/world.ts";
 
 for (const { sides, recentDeletionsMax, numRuns } of [
@@ -15,7 +15,7 @@ for (const { sides, recentDeletionsMax, numRuns } of [
   { sides: 3, recentDeletionsMax: 1, numRuns: 60 },
 ]) {
   test(`${sides} stores that remember ${recentDeletionsMax} deletions converge on the correct state`, async (t) => {
-    await holdsAsync(
+    await holds(
       t,
       fc.asyncProperty(histories({ sides, steps: 40, repairs: true }), async (steps) => {
         const world = await World.create(sides, recentDeletionsMax);

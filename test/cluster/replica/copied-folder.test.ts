@@ -8,7 +8,7 @@ import type { Replica } from "../../../lib/cluster/replica/replica.ts";
 import { ROTATIONS_MAX } from "../../../lib/core/store/guards.ts";
 import { at } from "../../support/deterministic.ts";
 import { createTestReplica, summarizeOutputs } from "../../support/driven-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 
 const ID = "one-id--";
 
@@ -29,7 +29,7 @@ function ping(from: Replica, to: Replica, isAnswered: boolean): string[] {
 
 test("exactly one node changes its id, whichever pings first and even with a one-way link", async (t) => {
   const anyPings = fc.array(fc.record({ first: fc.boolean(), isAnswered: fc.boolean() }), { minLength: 1, maxLength: 8 });
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(anyPings, fc.constantFrom("b", "c", "d", "e"), async (pings, name) => {
       const nodes = [

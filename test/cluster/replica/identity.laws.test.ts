@@ -4,7 +4,7 @@ import test from "ava";
 import * as fc from "fast-check";
 import { attentionOfMembers } from "../../../lib/server/observability/attention.ts";
 import { type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { DrivenSite } from "../../support/driven-site.ts";
 
 type Folder = Pick<DrivenNodeOptions, "id" | "remembered" | "storage">;
@@ -70,7 +70,7 @@ test("no sequence of mistakes at two members' addresses mixes the data of the cl
     }
     assert.notDeepEqual([...site.nodes.values()].flatMap(attentionOf), [], "the mistakes are reported");
   });
-  await holdsAsync(t, property, { numRuns: 60 });
+  await holds(t, property, { numRuns: 60 });
 });
 
 test("a rejection is no longer reported once the wrong member is forgotten", async (t) => {

@@ -12,7 +12,7 @@ import { emptySource, sourceOf } from "../../../lib/core/collections/source.ts";
 import { CollectionView } from "../../../lib/core/collections/view.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { createRandom } from "../../support/deterministic.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { compared, satisfying, someOf } from "../../support/explained.ts";
 
 /** A number lets that many milliseconds pass. */
@@ -221,7 +221,7 @@ test("any PUT of a list with a fresh token gives that list, also when it is repe
       }
     }
   });
-  await holdsAsync(t, property, { numRuns: 60 });
+  await holds(t, property, { numRuns: 60 });
 });
 
 test("a PUT without a TTL outranks a concurrent deadline", async (t) => {

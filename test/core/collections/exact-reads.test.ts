@@ -8,7 +8,7 @@ import { NO_BYTES, type Held } from "../../../lib/core/collections/source.ts";
 import { compared } from "../../support/explained.ts";
 import { ROOT } from "../../support/launch.ts";
 import { longTest } from "../../support/long.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { countInSmallSteps } from "../../support/small-steps.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { checkOutdatedView, checkPagesAfterScrub, READ_LAW } from "./read-laws.ts";
@@ -16,7 +16,7 @@ import { change, push, startNodes } from "./support.ts";
 
 test.serial("ranks, counts, indexes and pages equal those of a plain walk", async (t) => {
   t.teardown(countInSmallSteps());
-  await holdsAsync(t, READ_LAW, { numRuns: 120 });
+  await holds(t, READ_LAW, { numRuns: 120 });
 });
 
 test.serial("an outdated view keeps no page", (t) => t.notThrowsAsync(checkOutdatedView));

@@ -9,7 +9,7 @@ import { CollectionView } from "../../../lib/core/collections/view.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { HISTORY, POINT, UNDO } from "../../../lib/core/data/layout.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { damage, inconsistencies, openTestStore, rowsOf, type TestStore } from "../../support/stores.ts";
 import { compared } from "../../support/explained.ts";
 
@@ -93,7 +93,7 @@ test("a follower shows the primary's members at each point and after each undo, 
     await finish(follower);
     t.deepEqual([membersIn(follower.store), follower.store.count, inconsistencies(follower.store)], [expected, expected.length, []]);
   });
-  await holdsAsync(t, property, { numRuns: 400 });
+  await holds(t, property, { numRuns: 400 });
 });
 
 test("a node whose own steps are undone removes those members again", async (t) => {

@@ -8,7 +8,7 @@ import { ConcordError } from "../../../lib/core/errors.ts";
 import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/push/push.ts";
 import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { longTest } from "../../support/long.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { LAWS } from "./schedule-laws.ts";
 import { add, change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
@@ -284,7 +284,7 @@ test("sets, hashes and sorted sets are observed-remove sets, and their derived r
       if (held[0]!.size === 0) assert.deepEqual([...rowKeys(rebuilt, "e"), ...rowKeys(nodes[0]!, "k")], []);
     },
   );
-  await holdsAsync(t, property, { numRuns: 30 });
+  await holds(t, property, { numRuns: 30 });
 });
 
 test("a whole value of an older version stays as the base, and its deletion is not undone", async (t) => {
@@ -306,7 +306,7 @@ test("a whole value of an older version stays as the base, and its deletion is n
   t.deepEqual(nodes.map(jsonAt), [{ seen: "now" }, { seen: "now" }]);
 });
 
-for (const { title, property, numRuns } of LAWS) test(title, (t) => holdsAsync(t, property, { numRuns }));
+for (const { title, property, numRuns } of LAWS) test(title, (t) => holds(t, property, { numRuns }));
 
 const recordsOf = (node: DrivenNode): unknown[] => (jsonAt(node) as { fields?: unknown[] }[]).flatMap(({ fields }) => fields?.[1] ?? []);
 

@@ -9,7 +9,7 @@ import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import { Draft } from "../../../lib/core/transactions/draft.ts";
 import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createDrivenNode, type DrivenNode } from "../../support/driven-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { damage } from "../../support/stores.ts";
 import { change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write, type Cluster } from "./support.ts";
 
@@ -49,7 +49,7 @@ test("a sorted set is ordered by score and name, in the store and in a draft", a
       if (kv === draft) await node.kv.apply([...draft.writes().values()]);
     }
   });
-  await holdsAsync(t, property, { numRuns: 40 });
+  await holds(t, property, { numRuns: 40 });
 });
 
 test("elements can be inserted into one gap of a list again and again", async (t) => {
@@ -236,9 +236,9 @@ test("a read from two nodes, or with a token, gets the members and the removals 
 test("why lists the writes of members, and compares them with those of the peers", async (t) => {
   const { nodes, heal, withoutPushes } = await startNodes(2);
   const [a, b] = nodes as [DrivenNode, DrivenNode];
-  const holds = async (): Promise<string> => (await a.kv.holders("k"))[1]!.holds;
+  const heldAtPeer = async (): Promise<string> => (await a.kv.holders("k"))[1]!.holds;
   await withoutPushes(() => change(a, "hash", set("name", "ann"), set("role", "guest"), set("old", "1")));
-  t.is(await holds(), "nothing");
+  t.is(await heldAtPeer(), "nothing");
   await heal();
   await change(b, "hash", set("role", "admin"), remove("old"));
   await heal();
@@ -251,9 +251,9 @@ test("why lists the writes of members, and compares them with those of the peers
     ],
   );
   t.deepEqual(gone.map(({ member, held }) => `${member} ${String(held?.value)}`).sort(), ["old 1", 'role "guest"']);
-  t.is(await holds(), "same");
+  t.is(await heldAtPeer(), "same");
   await withoutPushes(() => change(b, "hash", remove("name")));
-  t.is(await holds(), "other");
+  t.is(await heldAtPeer(), "other");
   await change(a, "hash", ...Array.from({ length: 150 }, (_, at) => set(String(at))));
   t.is(a.kv.why("k").writes.length, 100);
   t.regex(a.kv.why("k").because, /only the first members are listed/);

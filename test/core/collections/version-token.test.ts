@@ -5,7 +5,7 @@ import * as fc from "fast-check";
 import { META } from "../../../lib/core/data/layout.ts";
 import { MANY_RESTARTS } from "../../support/aging.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { change, jsonAt, push, remove, restarted, set, startNodes, write } from "./support.ts";
 
 const restart = ({ node }: DrivenNode) => node.replica.store.rotateIncarnation();
@@ -59,7 +59,7 @@ test("an old set gives what a young one gives, unless a member of an omitted wri
     });
     assert.deepEqual(old, young);
   });
-  await holdsAsync(t, property, { numRuns: 60 });
+  await holds(t, property, { numRuns: 60 });
 });
 
 test("a write is refused if an omitted writer's member is gone, but a read is not, and a deletion can be repeated", async (t) => {

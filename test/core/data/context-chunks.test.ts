@@ -10,7 +10,7 @@ import { ContextRows, loadContext } from "../../../lib/core/rows/context-rows.ts
 import { hashOfContext } from "../../../lib/core/data/context-hash.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { compared } from "../../support/explained.ts";
-import { holds, holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 
 const WRITERS = ["aaaaaaaa", "bbbbbbbb"];
 const SPAN = 6_000;
@@ -120,7 +120,7 @@ test("a copy shares chunks with its original, but no change", async (t) => {
 
 test("the stored rows follow every change, also across restarts", async (t) => {
   const anyBatch = fc.record({ added: anyCombs, removed: fc.array(anyComb, { maxLength: 1 }), restarts: fc.boolean() });
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.array(anyBatch, { minLength: 2, maxLength: 6 }), async (batches) => {
       const reader = createMemoryStorage();

@@ -11,7 +11,7 @@ import { openData } from "../../../lib/server/modes.ts";
 import type { DiskStorage } from "../../../lib/storage/disk.ts";
 import { logInto } from "../../support/nodes.ts";
 import { keysUpTo, storeOptions } from "../../support/partitions.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { copyOf, damage, inconsistencies, json, openTestStore, rowsOf, stateOf } from "../../support/stores.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { related } from "../../support/explained.ts";
@@ -38,7 +38,7 @@ const STEPS = {
 const anyHistory = fc.array(fc.tuple(fc.constantFrom(...Object.values(STEPS)), fc.constantFrom(...keysUpTo(12))), { size: "medium" });
 
 test("after crashes at any write, each partition has its keys and the whole context, and nothing else remains", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(anyHistory, fc.array(fc.nat(14), { maxLength: 3 }), async (history, crashes) => {
       const { store, storage, persist } = await openTestStore("a");

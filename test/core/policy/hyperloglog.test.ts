@@ -6,7 +6,7 @@ import { addElement, estimate } from "../../../lib/api/commands/binary/cardinali
 import { latestOf } from "../../../lib/core/data/entry.ts";
 import { HyperLogLog } from "../../../lib/core/policy/hyperloglog.ts";
 import { withoutTerms } from "../../../lib/core/data/lives.ts";
-import { holds, holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { CommandNodes } from "../collections/command-nodes.ts";
 import { detailsOf } from "../../support/property-details.ts";
 
@@ -82,7 +82,7 @@ function keepsAdditions(shownAt: (nodes: CommandNodes, at: number) => Uint8Array
 }
 
 test("additions survive every order of writes, expiry changes and merges", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     keepsAdditions((nodes, at) => nodes.value(at)?.value),
   );

@@ -12,7 +12,7 @@ import { show, stored } from "../../../lib/core/policy/policy.ts";
 import { increment, textOf, type Stored } from "../../../lib/core/policy/stored.ts";
 import type { Sibling } from "../../../lib/core/data/entry.ts";
 import { CommandNodes, type Storing } from "../collections/command-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { createSibling } from "../../support/states.ts";
 
 const NODES = 3;
@@ -81,7 +81,7 @@ for (const { name, set, add, get, unit, storing } of NUMBERS)
       const expected = history.length === 0 ? NaN : unit * unseen.reduce((sum, { amount }) => sum + amount, last?.amount ?? 0);
       for (let at = 0; at < NODES; at++) assert.equal(await read(at), expected);
     });
-    await holdsAsync(t, property, { numRuns: RUNS });
+    await holds(t, property, { numRuns: RUNS });
   });
 
 const changeHash = (n: number): string => (n % 2 === 0 ? `HSET k f${n} v` : `HINCRBY k n ${n}`);
@@ -122,7 +122,7 @@ for (const [type, storing, change] of TYPES) {
       await nodes.wait(1_000_000);
       assert.deepEqual(nodes.texts(), [undefined, undefined, undefined]);
     });
-    await holdsAsync(t, property, { numRuns: RUNS / 2 });
+    await holds(t, property, { numRuns: RUNS / 2 });
   });
 
   test(`${type}: an extension made before the deadline wins, though the key has expired on other nodes`, async (t) => {
@@ -169,7 +169,7 @@ for (const [type, storing, change] of TYPES) {
       else assert.deepEqual(partsAt(nodes), partsAt(inTurn));
       for (let at = 0; at < NODES; at++) assert.equal(nodes.value(at)!.expiresAtMs, deadlineMs);
     });
-    await holdsAsync(t, property, { numRuns: RUNS / 4 });
+    await holds(t, property, { numRuns: RUNS / 4 });
   });
 
   if (storing === "whole") continue;
@@ -202,7 +202,7 @@ for (const [type, storing, change] of TYPES) {
       }
       assert.equal(nodes.memberKeys(0).filter((key) => key !== deadlineKey("k")).length, late.length);
     });
-    await holdsAsync(t, property, { numRuns: RUNS / 4 });
+    await holds(t, property, { numRuns: RUNS / 4 });
   });
 }
 

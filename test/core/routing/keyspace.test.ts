@@ -11,7 +11,7 @@ import { Policies } from "../../../lib/core/policy/names.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode } from "../../support/driven-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { createDouble, routerOver } from "../../support/remote-double.ts";
 
 const put = (key: string, more: Partial<Put> = {}): Put => ({ kind: "put", key, value: Buffer.from("1"), ...more });
@@ -70,7 +70,7 @@ test("merged pages hold the same keys and folders, in the same order, as those o
       assert.equal((await keyspace.count({ prefix }, () => true)).count, whole.count({ prefix }).count);
     }
   });
-  await holdsAsync(t, property, { numRuns: 60 });
+  await holds(t, property, { numRuns: 60 });
 });
 
 test("a pager reads a source at one revision only if asked to, and does not fetch a page again that it has not used", async (t) => {

@@ -7,7 +7,7 @@ import { Context } from "../../../lib/core/data/context.ts";
 import type { WireEntry } from "../../../lib/core/wire/message.ts";
 import { STAMP_AHEAD_MAX_MS } from "../../../lib/core/data/time.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { holdsAsync, perRuns } from "../../support/property.ts";
+import { holds, perRuns } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf, textsOf } from "../../support/stores.ts";
 
 const NOW = START_MS;
@@ -84,7 +84,7 @@ const INPUTS = {
 
 test("both paths produce identical outcomes, rows, notifications and recent removals", async (t) => {
   let replaced = 0;
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.array(step, { maxLength: 25, size: "max" }), async (steps) => {
       const writers = [(await openTestStore("a")).store, (await openTestStore("b")).store];

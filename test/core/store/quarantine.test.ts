@@ -11,7 +11,7 @@ import { dotsOf } from "../../../lib/core/data/entry.ts";
 import { ENTRY, entryAt, indexAt, MARK, markAt } from "../../../lib/core/data/layout.ts";
 import { decodeMark } from "../../../lib/core/rows/mark.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { inconsistencies, damage, json, liveDots, rowsOf, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { createFilled, marked, peerOf } from "../../support/filled.ts";
 import { pullToEnd } from "../../support/world.ts";
@@ -194,7 +194,7 @@ test("a damaged mark still quarantines its key, and a delete is rejected because
 const hits = fc.array(fc.record({ row: fc.nat({ max: 1_000 }), bit: fc.nat({ max: 4_000 }) }), { minLength: 1, maxLength: 4 });
 
 test("random damage never yields a wrong value or a deletion, and a peer restores everything", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(hits, fc.boolean(), async (some, peerWrites) => {
       const side = await createFilled();

@@ -8,7 +8,7 @@ import { encodeSiblings } from "../../../lib/core/data/codec.ts";
 import { contextAt, entryAt, indexAt, META } from "../../../lib/core/data/layout.ts";
 import type { StorageChange } from "../../../lib/core/ports.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { json, openTestStore, type TestStore } from "../../support/stores.ts";
 import { openStore } from "../../../lib/core/store/store-open.ts";
 import { Store } from "../../../lib/core/store/store.ts";
@@ -49,7 +49,7 @@ test("a scrub finds nothing wrong while writes, deletions and batches go on", as
     blind: fc.boolean(),
     persist: fc.boolean(),
   });
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.array(change, { maxLength: 20, size: "max" }), async (changes) => {
       const scrub = new Scrub(store);

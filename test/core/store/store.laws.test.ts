@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import * as fc from "fast-check";
 import { histories } from "../../support/histories.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { stateOf } from "../../support/stores.ts";
 import { World } from "../../support/world.ts";
 
@@ -15,7 +15,7 @@ for (const { sides, repairs } of [
   { sides: 3, repairs: true },
 ]) {
   test(`${sides} stores, ${repairs ? "with" : "without"} repairs: every step leaves them in agreement with their entries`, async (t) => {
-    await holdsAsync(
+    await holds(
       t,
       fc.asyncProperty(histories({ sides, steps: 40, repairs }), async (steps) => {
         const world = await World.create(sides, 3);
@@ -30,7 +30,7 @@ for (const { sides, repairs } of [
 }
 
 test("a reopened store equals the store that was closed", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(histories({ sides: 2, steps: 30, repairs: true }), async (steps) => {
       const world = await World.create(2);
@@ -46,7 +46,7 @@ test("a reopened store equals the store that was closed", async (t) => {
 });
 
 test("no dot is ever issued twice", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(histories({ sides: 3, steps: 40, repairs: true }), async (steps) => {
       const world = await World.create(3);

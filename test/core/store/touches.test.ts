@@ -8,7 +8,7 @@ import * as fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { PartsPolicy } from "../../../lib/core/policy/names.ts";
 import { KEY, Placement } from "../../support/placement.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { inconsistencies, stateOf } from "../../support/stores.ts";
 
 const NODES = 3;
@@ -113,7 +113,7 @@ const MERGING: readonly Merging[] = [
 for (const merging of MERGING) {
   const { policy, parts } = merging;
   test(`${policy}${parts === undefined ? "" : ", requested by the writes"}: the same writes give the same result, wherever and whenever they arrive`, async (t) => {
-    await holdsAsync(
+    await holds(
       t,
       fc.asyncProperty(anyCase(policy), async ({ firstTtlMs, acts, one, other }) => {
         const [a, b] = [await play(merging, firstTtlMs, acts, one), await play(merging, firstTtlMs, acts, other)];
@@ -143,7 +143,7 @@ const TOUCHED_WHILE_REPLACED = {
 
 for (const policy of ["union", "fields"] as const)
   test(`${policy}: writes that request the policy give the same result as a configured policy`, async (t) => {
-    await holdsAsync(
+    await holds(
       t,
       fc.asyncProperty(anyCase("anything"), async ({ firstTtlMs, acts, one }) => {
         const [configured, requested] = [
@@ -235,7 +235,7 @@ test("a value that was extended during a cut stays, unless the other side has en
     nodes.converge();
     for (const at of [0, 1, 2]) assert.equal(nodes.shown(at)?.value === "session", !isEnded);
   });
-  await holdsAsync(t, property, { numRuns: 400 });
+  await holds(t, property, { numRuns: 400 });
 });
 
 /** Node 1 extends a value, while node 0 sets the given TTLs and pushes each. Node 0 receives nothing. */
@@ -260,7 +260,7 @@ const anyApart = fc.record({
 });
 
 test("a pushed deletion removes a concurrent touch, even if the deleting node never receives that", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(fc.oneof(fc.constant(0), anyTtl), anyApart, async (firstTtlMs, { ttlsMs, extensions, to }) => {
       const nodes = await touchedApart(firstTtlMs, ttlsMs, extensions);
@@ -276,7 +276,7 @@ test("a pushed deletion removes a concurrent touch, even if the deleting node ne
 });
 
 test("an expiry leaves a concurrent touch alone, even if the sender's clock is two seconds ahead", async (t) => {
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(anyTtl, anyApart, fc.boolean(), async (firstTtlMs, { ttlsMs, extensions, to }, isShortenedUnseen) => {
       const nodes = await touchedApart(firstTtlMs, ttlsMs, extensions);

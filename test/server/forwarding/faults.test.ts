@@ -6,7 +6,7 @@ import { send } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
-import { holds, PATIENT, put, serversOf, startProxiedRing, tagAwayFrom, tagWhere, watchAt } from "./support.ts";
+import { isHolder, PATIENT, put, serversOf, startProxiedRing, tagAwayFrom, tagWhere, watchAt } from "./support.ts";
 import { including } from "../../support/explained.ts";
 
 test.serial("a write whose answer is lost is applied once and reported as unknown, and a read goes to the next holder", async (t) => {
@@ -49,7 +49,7 @@ test.serial("one holder is enough; with none, the answer is a 503 that names the
   const redis = await connectLines(t, node.port);
   t.regex(await redis(`GET ${key}`), /^-CLUSTERDOWN .*node2/);
   t.regex(await redis("CLUSTER INFO"), /cluster_state:ok.*cluster_slots_fail:[1-9]/s);
-  const own = tagWhere((tag) => holds(node, tag));
+  const own = tagWhere((tag) => isHolder(node, tag));
   t.is(await redis(`SET ${own}a 1`), "+OK");
   t.is((await send(node.url, "GET", `/v1/count?prefix=${own}`)).json.count, 1, "a prefix with a tag needs only its partition");
 });

@@ -14,7 +14,7 @@ import { connect } from "../../support/patience.ts";
 import { freePorts } from "../../support/ports.ts";
 import { RING, startRing } from "../../support/rings.ts";
 import { certificatesFor, clusterKeyFile } from "../../support/secrets.ts";
-import { holds, PATIENT, put, requestsTo, serversOf, tagAwayFrom } from "./support.ts";
+import { isHolder, PATIENT, put, requestsTo, serversOf, tagAwayFrom } from "./support.ts";
 import { compared, someOf } from "../../support/explained.ts";
 
 /** A ring words the limit on `r` and `w` differently. */
@@ -122,7 +122,7 @@ test.serial("forwarding uses the cluster key, TLS and the peer port, and the rou
     ports.map((port, at) => startTestNode(t, { ...RING, ...PATIENT, ...secrets, copies: 1, port, peerPort: peerPorts[at]!, peers })),
   );
   const tags = Array.from({ length: 40 }, (_, i) => `{${i}-key}`);
-  const isShared = () => nodes.every((node) => tags.some((tag) => !holds(node, tag)) && tags.some((tag) => holds(node, tag)));
+  const isShared = () => nodes.every((node) => tags.some((tag) => !isHolder(node, tag)) && tags.some((tag) => isHolder(node, tag)));
   await until("the nodes share the partitions", isShared, nodes);
   await nodes[0]!.keys.write(tags.map((tag) => put(tag)));
   t.is((await nodes[1]!.keys.list({ limit: 100 })).entries.length, 40);

@@ -11,24 +11,24 @@ import { anyProgram } from "../../api/redis/random-commands.ts";
 import { connectLines, connectResp } from "../../api/redis/resp-client.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { routerOver } from "../../support/remote-double.ts";
 import { startRing, writeAtHolders } from "../../support/rings.ts";
-import { holds, PATIENT, requestsTo, serversOf, tagAwayFrom, tagWhere } from "./support.ts";
+import { isHolder, PATIENT, requestsTo, serversOf, tagAwayFrom, tagWhere } from "./support.ts";
 import { someOf } from "../../support/explained.ts";
 
 test.serial("random programs get the same replies through a node that holds nothing as from a node's own store", async (t) => {
   // The programs' keys have no tags, so all keys are given one slot.
   const router = routerOver([], () => undefined, { slotOf: () => 0 });
   const [plain, nodes] = await Promise.all([startTestNode(t), startRing(t, 2, () => ({ ...PATIENT, copies: 1, partitions: 1, router }))]);
-  const forwarder = nodes.find((node) => !holds(node, "a"))!;
+  const forwarder = nodes.find((node) => !isHolder(node, "a"))!;
   const [expected, actual] = [await connectResp(t, plain.port), await connectResp(t, forwarder.port)];
   for (const client of [expected, actual]) await client("HELLO", "3");
   const property = fc.asyncProperty(anyProgram, async (program) => {
     for (const mismatch of await findMismatches(expected, actual, program))
       assert.fail(JSON.stringify({ ...mismatch, earlier: undefined }));
   });
-  await holdsAsync(t, property, { numRuns: 15, plugins: [fc.unbiased()] });
+  await holds(t, property, { numRuns: 15, plugins: [fc.unbiased()] });
 });
 
 test.serial("transactions, scripts, databases, WAIT and notifications work on keys of other nodes", async (t) => {
@@ -80,7 +80,7 @@ test.serial("WATCH on a missing key notices that it was created and deleted, at 
   await one(`WATCH ${key}`);
   await createAndDelete();
   await send(nodes[0]!.url, "POST", "/v1/ring/copies?copies=2");
-  await until("the partition to arrive", () => holds(nodes[0]!, key));
+  await until("the partition to arrive", () => isHolder(nodes[0]!, key));
   t.is(await commit(), "nil *");
 });
 
@@ -156,7 +156,7 @@ test.serial("CLUSTER describes the same ring on every node, and is unknown witho
   const id = (await one!("CLUSTER MYID")).slice(1);
   const line = (await one!("CLUSTER NODES")).slice(1).split("\n")[0]!;
   t.regex(line, new RegExp(`^${id} localhost:${nodes[0]!.port}@\\d+ myself,master - 0 0 0 connected( \\d+-\\d+)+$`));
-  const slot = Number((await one!(`CLUSTER KEYSLOT ${tagWhere((tag) => holds(nodes[0]!, tag))}`)).slice(1));
+  const slot = Number((await one!(`CLUSTER KEYSLOT ${tagWhere((tag) => isHolder(nodes[0]!, tag))}`)).slice(1));
   t.true(...someOf([...line.matchAll(/ (\d+)-(\d+)/g)], ([, first, last]) => Number(first) <= slot && slot <= Number(last)));
   t.regex(await other!("CLUSTER SHARDS"), new RegExp(`\\$id \\$${id} \\$port :${nodes[0]!.port} `));
   t.regex(await one!("CLUSTER MEET a 1"), /^-ERR unknown subcommand/);
@@ -183,10 +183,10 @@ test.serial("a standalone client gets all keys from one node, and a cluster clie
 
 test.serial("a node that does not hold the key forwards bit commands and HyperLogLogs, with integers of 64 bits", async (t) => {
   const nodes = await startRing(t, 2, () => ({ ...PATIENT, copies: 1 }));
-  const [client, tag] = [await connectLines(t, nodes[0]!.port), tagWhere((one) => !holds(nodes[0]!, one))];
+  const [client, tag] = [await connectLines(t, nodes[0]!.port), tagWhere((one) => !isHolder(nodes[0]!, one))];
   t.is(await client(`BITFIELD b${tag} INCRBY i64 0 9223372036854775807`), "[:9223372036854775807]");
   t.deepEqual([await client(`BITOP NOT n${tag} b${tag}`), await client(`BITCOUNT n${tag}`)], [":8", ":1"]);
   for (const line of [`PFADD p${tag} a b`, `PFADD q${tag} b c`, `PFMERGE p${tag} q${tag}`]) await client(line);
   t.is(await client(`PFCOUNT p${tag}`), ":3");
-  t.regex(await client(`PFCOUNT p${tag} ${tagWhere((one) => holds(nodes[0]!, one))}`), /^-CROSSSLOT/);
+  t.regex(await client(`PFCOUNT p${tag} ${tagWhere((one) => isHolder(nodes[0]!, one))}`), /^-CROSSSLOT/);
 });

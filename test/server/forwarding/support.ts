@@ -16,7 +16,7 @@ export const put = (key: string, text = "1"): KvOperation => ({ key, value: Buff
 /** No peer counts as down because the machine is busy. */
 export const PATIENT = { timeoutMs: 60_000 } as const;
 
-export function holds(node: Pick<TestNode, "kv">, key: string): boolean {
+export function isHolder(node: Pick<TestNode, "kv">, key: string): boolean {
   try {
     node.kv.get(key);
     return true;
@@ -27,7 +27,7 @@ export function holds(node: Pick<TestNode, "kv">, key: string): boolean {
 
 /** A tag such as `{7}` whose keys the node does not hold. */
 export function tagAwayFrom(node: TestNode): string {
-  return tagWhere((tag) => !holds(node, tag));
+  return tagWhere((tag) => !isHolder(node, tag));
 }
 
 export function tagWhere(isWanted: (tag: string) => boolean): string {

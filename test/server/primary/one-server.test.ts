@@ -15,7 +15,7 @@ import { entry, externalStore, openBroker } from "../../net/mqtt/support.ts";
 import { openProxy } from "../../support/proxy.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 import { startRing } from "../../support/rings.ts";
 import { put, requestsTo, watchAt } from "../forwarding/support.ts";
 import { PRIMARY, range, startBehindProxies, startWithPrimary } from "./support.ts";
@@ -94,7 +94,7 @@ test.serial("every route and random programs get the same replies on the primary
       for (const mismatch of await findMismatches(expected, actual, program))
         assert.fail(JSON.stringify({ ...mismatch, earlier: undefined }));
     });
-    await holdsAsync(t, property, { numRuns: 5, plugins: [fc.unbiased()] });
+    await holds(t, property, { numRuns: 5, plugins: [fc.unbiased()] });
   }
 });
 

@@ -16,7 +16,7 @@ import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
 import { send, untilHeadersTimeOut } from "../../../support/http.ts";
 import { longTest } from "../../../support/long.ts";
 import { startTestNode, until } from "../../../support/nodes.ts";
-import { holdsAsync } from "../../../support/property.ts";
+import { holds } from "../../../support/property.ts";
 import { appResponding } from "../apps.ts";
 import { compared } from "../../../support/explained.ts";
 
@@ -158,7 +158,7 @@ test("pipelined requests give the same responses and data as sequential ones", a
       inTurn.map((answer) => comparable(answer).replaceAll(`p${run}`, "~")),
     );
   });
-  await holdsAsync(t, property, { numRuns: 60 });
+  await holds(t, property, { numRuns: 60 });
 });
 
 test("pipelining works for a node mounted in another server", async (t) => {

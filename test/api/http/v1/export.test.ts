@@ -7,7 +7,7 @@ import type { PolicyRule } from "../../../../lib/core/policy/names.ts";
 import { elementsOf, membersOf } from "../../../../lib/core/json/json-parts.ts";
 import { send, type TestResponse } from "../../../support/http.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../../support/nodes.ts";
-import { anyCharacter, holdsAsync } from "../../../support/property.ts";
+import { anyCharacter, holds } from "../../../support/property.ts";
 
 interface ImportResult {
   readonly new: number;
@@ -85,7 +85,7 @@ test("every kind of value survives export and import, also over existing data; a
   const [from, to] = await Promise.all([startTestNode(t), startTestNode(t)]);
   const key = fc.string({ unit: "grapheme", minLength: 1, maxLength: 12 });
   const store = fc.uniqueArray(fc.tuple(key, entry), { selector: ([one]) => one, minLength: 1, maxLength: 8 });
-  await holdsAsync(
+  await holds(
     t,
     fc.asyncProperty(store, async (keys) => {
       for (const [one, [writes, others]] of keys) {

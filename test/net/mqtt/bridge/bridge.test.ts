@@ -15,7 +15,7 @@ import { LocalValues } from "../../../../lib/net/mqtt/bridge/local-values.ts";
 import { Bridge } from "../../../../lib/net/mqtt/bridge/bridge.ts";
 import { compareClocks, joinClocks } from "../../../../lib/net/mqtt/bridge/vector-clock.ts";
 import { PendingKeys } from "../../../../lib/net/mqtt/bridge/pending-keys.ts";
-import { holdsAsync } from "../../../support/property.ts";
+import { holds } from "../../../support/property.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
 
@@ -154,7 +154,7 @@ test("a cluster and other stores end up with the same values", async (t) => {
       await close();
     }
   });
-  await holdsAsync(t, law, { numRuns: 150 });
+  await holds(t, law, { numRuns: 150 });
 });
 
 test("an external write with an unknown outcome is not repeated over a later deletion", async (t) => {
