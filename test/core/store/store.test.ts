@@ -185,7 +185,6 @@ longTest("no tombstones: 100,000 deletions leave only one range and bounded cach
     store.remove(`key${i}`, undefined, NOW);
     if (i % 10_000 === 9_999) await persist();
   }
-  // Recent deletions of values with a TTL are recorded (touches.ts).
   t.deepEqual(rowCounts(storage), { entries: 0, index: 0, expiry: 0, context: 1, several: 0, all: 2 });
   t.deepEqual([store.context.incarnationCount, store.context.exceptionCount], [1, 0]);
   t.deepEqual([...store.context.rangesOf(store.incarnation!)], [1, 200_000]);
