@@ -10,6 +10,8 @@ import { foundPlan, seedOf } from "./mutant-seeds.ts";
 import { FOUND_MUTANTS } from "./mutants-of-found.ts";
 import { compared, including, someOf } from "../support/explained.ts";
 
+const PUT = { key: "k0", kind: "put", demand: "none", token: "none", tokenNode: "", rewrite: false, valueBytes: 0, ttlMs: 0 } as const;
+
 /** For a seed whose own plan has a long absence. */
 function withoutAbsence(seed: number, limits: PlanLimits): Plan {
   return { ...generateYoungPlan(seed, limits), endsEarly: true };
@@ -46,8 +48,7 @@ test.serial("a copy that was filled before a restart may lag while the node fill
   const plan = generateYoungPlan(210_080_015, { ring: true });
   // The emptied n2 has filled partition 2 by then, and not yet partition 3. The key is in partition 2.
   const restart = { kind: "restart", atMs: 52_600, node: "n2", downMs: 500, disk: "kept" } as const;
-  const put = { key: "k0", kind: "put", demand: "none", token: "none", tokenNode: "", rewrite: false, valueBytes: 0, ttlMs: 0 } as const;
-  const operations = [...plan.operations.map(withoutExpiry), { id: 99_999, atMs: 52_650, node: "n1", parts: [put], copies: 1 }];
+  const operations = [...plan.operations.map(withoutExpiry), { id: 99_999, atMs: 52_650, node: "n1", parts: [PUT], copies: 1 }];
   const { failure, transcript } = await simulate({ ...plan, operations, faults: [...plan.faults, restart] }, { transcript: true });
   t.is(failure, undefined);
   const situation = ["n2 reports ring-copy 2 ready", "n2 crashes", "writes k0", "n2 reports ring-copy 3 ready"];
@@ -90,9 +91,20 @@ longTest("a voter rejoins after damage to both its history's id and its context"
 });
 
 longTest("a primary that crashes as it yields may warn of a split, and loses nothing", async (t) => {
-  const { failure, coverage } = await simulate(generatePlan(1_798_825_311_475, { primary: true }));
-  t.is(failure, undefined);
-  t.true(...compared(coverage.of("two-primaries"), ">", 0));
+  const plan = generatePlan(1_798_825_311_475, { primary: true });
+  const peers = ["n1", "n2", "n3"];
+  const nodes = peers.map((name) => ({ name, peers, startMs: 0 }));
+  const operations = Array.from({ length: 40 }, (_, id) => ({ id, atMs: 7_000 + 100 * id, node: "n2", parts: [PUT], copies: 1 }));
+  const kill = { kind: "failure", atMs: 5_000, how: "kill", victim: "follower", forMs: 500 } as const;
+  let warnings = 0;
+  // The kill waits for the end of the stall. Only after some stalls does it come between storing the successor's writes and its claim.
+  for (let forMs = 8_000; forMs < 8_200; forMs += 10) {
+    const stall = { kind: "failure", atMs: 1_000, how: "stall", victim: "primary", forMs } as const;
+    const { failure, coverage } = await simulate({ ...plan, nodes, operations, faults: [stall, kill], endMs: 15_000 });
+    t.is(failure, undefined);
+    warnings += coverage.of("two-primaries");
+  }
+  t.true(...compared(warnings, ">", 0));
 });
 
 longTest("a ring may remove a twin's new id that a crash has lost", async (t) => {
