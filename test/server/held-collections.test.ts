@@ -1,4 +1,4 @@
-/** What an operator is told about the expired collections that wait for a member. */
+/** What an operator is told about the expired keys that wait for a member. */
 import test from "ava";
 import { formatIncarnation } from "../../lib/core/data/dot.ts";
 import { attentionOfHeld, attentionOfLevel } from "../../lib/server/observability/attention.ts";
@@ -6,9 +6,9 @@ import { attentionOfHeld, attentionOfLevel } from "../../lib/server/observabilit
 const held = [{ id: "old-node", name: "n2", contactMs: 0, count: 1 }];
 const row = { id: "old-node", name: "n2", instance: "", version: 1, belongs: "here", hasJoined: false, addresses: [] } as const;
 
-test("a member that holds expired collections is reported after ten minutes", (t) => {
+test("a member that holds expired keys is reported after ten minutes", (t) => {
   t.deepEqual(attentionOfHeld(held, [row], 600_000), []);
-  t.regex(attentionOfHeld(held, [row], 600_001).join(), /keeps 1 expired collection on .* concord forget n2$/);
+  t.regex(attentionOfHeld(held, [row], 600_001).join(), /keeps 1 expired key or field on .* concord forget n2$/);
 });
 
 test("a member that holds the cluster level back is reported after ten minutes", (t) => {

@@ -237,7 +237,7 @@ function peerMetrics({ node, clock }: MetricsDeps): Family[] {
     {
       kind: "gauge",
       name: "concord_expired_collections_held",
-      help: "Expired collections that stay on the disk, because this node may have extended their TTL.",
+      help: "Expired keys and fields that stay on the disk, because this node may have extended their TTL.",
       labels: ["node"],
       read: () => heldIn(node.replica.placement.copies).map(({ name, count }) => ({ labels: { node: name }, value: count })),
     },
