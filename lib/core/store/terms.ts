@@ -1,5 +1,5 @@
 /** The writes that add a term to a key (lib/core/data/lives.ts). */
-import { includesDot, sameDot, type Dot } from "../data/dot.ts";
+import { compareDots, includesDot, sameDot, type Dot } from "../data/dot.ts";
 import { byTime, dotsOf, hasEnded, type Sibling, type Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { groupsIn, isCounter, isTerm, isZero, mergingOf, statedMsOf, termFor, withoutTerms } from "../data/lives.ts";
@@ -65,9 +65,11 @@ function inOneChange(first: Change, second: Change): Change {
   return { ...second, before: first.before, entry: { ...second.entry, gone: [...first.entry.gone, ...second.entry.gone] } };
 }
 
-/** The sibling with this dot, and the terms of its group. */
+/** A new write, and the terms of its group. An earlier term may be what keeps another value of the group, so beside one it is left out. */
 export function withItsTerms(siblings: Siblings, { dot }: Pick<Sibling, "dot">): Siblings {
   const isIt = (sibling: Sibling): boolean => sameDot(sibling.dot, dot);
   const group = groupsIn(siblings).find((some) => some.some(isIt)) ?? [];
-  return siblings.filter((sibling) => isIt(sibling) || (isTerm(sibling) && group.includes(sibling)));
+  const isAlone = withoutTerms(group).length === 1;
+  const isItsTerm = (one: Sibling): boolean => isTerm(one) && (isAlone || sameDot(one.dot, { ...dot, counter: dot.counter + 1 }));
+  return group.filter((sibling) => isIt(sibling) || isItsTerm(sibling)).toSorted((a, b) => compareDots(a.dot, b.dot));
 }

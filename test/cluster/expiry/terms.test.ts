@@ -90,3 +90,16 @@ test("a term changes the ETag, but no hash and no count, and a hidden key does n
   await cluster.run(0, "INCR k");
   t.is(await cluster.run(0, "DBSIZE"), 1);
 });
+
+test("a receipt does not cover the PERSIST of a value that its writer has not seen", async (t) => {
+  const cluster = await CommandNodes.create(1);
+  const { kv } = cluster.nodes[0]!;
+  const put = async (text: string, token: string, ttlMs?: number) =>
+    (await kv.write([{ key: "k", value: Buffer.from(text), token, ttlMs }])).tokens[0]!;
+  await cluster.run(0, "SET k 1 EX 100");
+  const outdated = kv.get("k")!.token;
+  await put("2", outdated);
+  await put("4", await put("3", outdated, 5_000), 5_000);
+  await cluster.wait(10_000);
+  t.true(kv.siblings("k").some(({ value }) => Buffer.from(value).toString() === "2"));
+});
