@@ -106,7 +106,7 @@ test("POST /repair rejects missing, unknown and invalid parameters", async (t) =
   };
   t.deepEqual(await post(""), [400, '"peer" is missing: /repair?peer=http://localhost:8002']);
   t.deepEqual(await post("?peer=b&dryRun=1"), [400, '"dryRun" is true or false, not "1"']);
-  t.deepEqual(await post("?peer=b&dry=true"), [400, '"dry" is not a parameter of /repair']);
+  t.deepEqual(await post("?peer=b&dry=true"), [400, 'the parameter "dry" is unknown here; did you mean "dryRun"?']);
   t.deepEqual(await post("?peer=b"), [400, "b is not a peer of this node; it has none"]);
   t.is((await send(node.url, "GET", "/repair?peer=b")).status, 405);
 });

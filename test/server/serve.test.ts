@@ -133,7 +133,7 @@ test("a port conflict is reported in one line, before anything is opened", async
 
 test("invalid options are rejected with an error that names them", async (t) => {
   const refused = async (options: Parameters<typeof startNode>[0], message: RegExp) => {
-    const error = await t.throwsAsync(startNode(options), { instanceOf: ConcordError });
+    const error = await t.throwsAsync(startNode({ memory: options.folder === undefined, ...options }), { instanceOf: ConcordError });
     t.regex(error?.message ?? "", message);
   };
   await refused({ port: 70_000, peers: [] }, /the port is 70000/);

@@ -203,8 +203,8 @@ const operations: readonly Mutant[] = [
   {
     name: "a touch resolves conflicts",
     file: "lib/core/store/terms.ts",
-    find: "observed: dotsOf(groups.filter(isTerm)),",
-    replace: "observed: dotsOf(groups),",
+    find: "const observed = dotsOf(groups.filter((one) => isTerm(one) && !isZero(one)));",
+    replace: "const observed = dotsOf(groups);",
   },
 ];
 
@@ -246,8 +246,8 @@ const merging: readonly Mutant[] = [
   {
     name: "an increment starts from zero",
     file: "lib/core/store/local-write.ts",
-    find: "return increment(held, dot, input.increment);",
-    replace: "return increment(held.length > 1 ? [] : held, dot, input.increment);",
+    find: "return increment(held.length > 0 ?",
+    replace: "return increment(held.length === 1 ?",
   },
   {
     name: "the older share of a counter wins",

@@ -23,8 +23,8 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: "any answer counts as proof, whatever dots it shows",
     file: "lib/cluster/expiry/removal-proof.ts",
-    find: "return this.#round.unseen.has(key);",
-    replace: "return this.#round.unseen.has(key) && false;",
+    find: "return this.#round.differing.get(key) === true;",
+    replace: "return this.#round.differing.get(key) === true && false;",
   },
   {
     name: "a member's last contact stays at the first one",

@@ -20,6 +20,7 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
     file: "lib/core/store/local-write.ts",
     find: "increment(held.length > 0 ? held : before.filter(isZero),",
     replace: "increment(held,",
+    laws: "zeros",
   },
   {
     name: "zeros: an EXPIRE replaces a zero",

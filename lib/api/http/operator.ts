@@ -32,8 +32,6 @@ export interface Maintenance {
 /** Liveness only. Readiness is a separate check. */
 export const alive: Handler = (c) => json(c, { alive: true });
 
-const REPAIR_PARAMETERS: ReadonlySet<string> = new Set(["peer", "dryRun", "acceptRemovals"]);
-
 /** `about` returns extra fields for GET /status. */
 export interface PrimaryAdmin {
   /** Whether this node serves as the primary now. */
@@ -93,8 +91,6 @@ export function createOperatorRoutes(
     /** Only known peers are accepted, so this route can do nothing that anti-entropy would not do anyway. */
     async repair(c) {
       const query = c.get("query");
-      for (const name of query.keys())
-        if (!REPAIR_PARAMETERS.has(name)) throw new HttpError(400, `"${name}" is not a parameter of /repair`);
       const peer = query.get("peer");
       const dryRun = flagOf(query, "dryRun");
       const acceptRemovals = flagOf(query, "acceptRemovals");

@@ -179,10 +179,10 @@ test("gRPC reaches remote keys, and tells a missing source from an unknown outco
     const run = (command: string, ...args: readonly string[]) =>
       commands.call("RunCommand", { command, key, args: args.map((arg) => Buffer.from(arg)) });
     await run("HSET", "f", "1");
-    t.is((await run("HDEL")).number, "1");
+    t.is((await run("HDEL", "f")).number, "1");
     t.is(double.kv.get(key), undefined);
     await store.call("Put", { key, value: "v" });
-    t.regex((await run("HDEL")).error_message, /^WRONGTYPE/);
+    t.regex((await run("HDEL", "f")).error_message, /^WRONGTYPE/);
     t.is((await store.call("Get", { key })).versions[0].value, "v");
     for (const [fault, code] of [
       ["losesAnswers", grpcStatus.UNKNOWN],
