@@ -158,3 +158,14 @@ test("a node that joins itself begins the cluster", async (t) => {
   await until("its own answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node]);
   t.is((await send(node.url, "GET", "/readyz")).status, 200);
 });
+
+for (const [mode, options] of Object.entries({ "a node": {}, "a ring's node": RING }))
+  test(`${mode} with a disk does not leave its data to a member in memory`, async (t) => {
+    const disk = await startSource(t, { ...options, folder: await temporaryFolder(t) });
+    const memory = await startTestNode(t, { ...options, join: [disk.url] });
+    await until("a full copy", () => memory.kv.status().keys === 3 && disk.kv.status().peers[0]?.status === "alive", [disk, memory]);
+    const { status: code, json } = await send(disk.url, "POST", "/v1/members/leave");
+    t.true(code >= 400);
+    t.regex(json.detail, /only with members that run with --memory/);
+    t.is(await disk.command("SET d 1"), "OK");
+  });

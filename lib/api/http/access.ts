@@ -121,6 +121,8 @@ export function createAccess(options: AccessOptions): Access {
       if (signed && verifier !== undefined) return authorizePeer(c, next, verifier);
       const denial =
         who === "peer" ? (certificates ? checkCertificate(incoming) : undefined) : checkClient(options, incoming, roleFor(match, who));
+      if (match.route?.exposesNoData === true)
+        c.set("mayNotSeeKeys", options.tokens()?.roleOf(tokenIn(incoming.headers) ?? "") === "metrics");
       return denial === undefined ? next() : deny(c, denial);
     },
     isTokenRevoked({ headers }) {

@@ -51,6 +51,16 @@ export function createPrimaryRoute(primary: PrimaryAdmin | undefined): Handler {
   };
 }
 
+/** A key's name may be a secret, such as a session id. A status has it in two fields, and in quotes within its messages. */
+export function statusJson(c: HttpContext, status: object): Response {
+  if (c.get("mayNotSeeKeys") !== true) return json(c, status);
+  const withoutKeys = (name: string, value: unknown): unknown => {
+    if (name === "waitingKeys" || name === "oversizedKey") return Array.isArray(value) ? [] : undefined;
+    return typeof value === "string" ? value.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : value;
+  };
+  return json(c, JSON.stringify(status, withoutKeys));
+}
+
 export function createOperatorRoutes(
   kv: Kv,
   health: Health,
@@ -75,7 +85,7 @@ export function createOperatorRoutes(
       return respond(c, text, 200, { "content-type": contentType });
     },
 
-    status: (c) => json(c, { ...kv.status(), ...about(c.get("query").get("history") === "true") }),
+    status: (c) => statusJson(c, { ...kv.status(), ...about(c.get("query").get("history") === "true") }),
 
     scrub: (c) => json(c, { scrub: kv.scrub() }, 202),
 

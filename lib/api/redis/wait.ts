@@ -21,22 +21,25 @@ export const WAIT_COMMANDS: readonly SessionCommand[] = [
     usage: "local nodes milliseconds",
     count: [3, 3],
     keys: NO_KEYS,
-    about: "Like WAIT; also returns 1 if this node has the writes on disk",
+    about: "Like WAIT, for nodes with a disk; also returns 1 if this node has the writes on disk",
     waits: true,
     run(session, [local, nodes, ms]) {
       const { isDurable } = session.about;
       if (parseInteger(local!) > 0 && !isDurable)
         throw new CommandError("ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled: start the node with --data");
-      return andThen(waitFor(session, nodes!, ms!), (peers) => [Number(isDurable), peers]);
+      // Any node without a disk may be among the holders. So may this one, if it has forwarded the writes.
+      const { replication, keyspace } = session.store;
+      const diskless = (replication?.peersInMemory() ?? 0) + Number(!isDurable && !keyspace.storesAll);
+      return andThen(waitFor(session, nodes!, ms!, diskless), (peers) => [Number(isDurable), Math.max(0, peers - diskless)]);
     },
   },
 ];
 
-function waitFor(session: Session, nodes: Buffer, ms: Buffer): number | Promise<number> {
+function waitFor(session: Session, nodes: Buffer, ms: Buffer, more = 0): number | Promise<number> {
   const peers = parseInteger(nodes);
   const timeoutMs = parseInteger(ms);
   if (timeoutMs < 0) throw new CommandError("ERR timeout is negative");
-  return session.waitFor(peers, timeoutMs);
+  return session.waitFor(peers > 0 ? peers + more : peers, timeoutMs);
 }
 
 /** Stands for the keys of a command that names none, such as FLUSHDB. They are all at the primary. */

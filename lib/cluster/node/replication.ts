@@ -30,6 +30,10 @@ export class NodeReplication implements Replication {
     return () => Math.min(...counts.map((count) => count()));
   }
 
+  peersInMemory(): number {
+    return this.#replica.membership.peers().filter(({ isUp, unfit }) => isUp && unfit === "memory").length;
+  }
+
   onProgress(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

@@ -44,7 +44,14 @@ export class FullCopy implements Placement {
     this.reader = store.reader;
     this.scrubber = this.copy.scrubber;
     this.#node = node;
-    this.#leave = new Leave({ freeze: this.copy.freeze, membership, members, peers: pings, puller: this.copy.puller });
+    this.#leave = new Leave({
+      freeze: this.copy.freeze,
+      membership,
+      members,
+      peers: pings,
+      puller: this.copy.puller,
+      isLasting: node.isLasting,
+    });
   }
 
   get copies(): readonly Copy[] {

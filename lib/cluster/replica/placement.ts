@@ -24,6 +24,8 @@ export interface PlacementDeps extends CopyDeps {
   readonly self: Identity;
   readonly members: MemberExchange;
   readonly pings: PeerPings;
+  /** Whether the member's copy is as lasting as this node's. One in memory is not, unless this one is too. */
+  readonly isLasting: (member: Peer) => boolean;
 }
 
 /** What a placement needs from membership. */

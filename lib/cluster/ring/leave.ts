@@ -54,13 +54,15 @@ export class RingLeave {
   }
 
   #obstacle(table: Table | undefined, zones: Zones, live: readonly RingPeer[]): Obstacle | undefined {
-    const { self, membership } = this.#node;
+    const { self, membership, isLasting } = this.#node;
     if (!membership.peers().some(({ isUp }) => isUp)) return "no-member-up";
     if (table === undefined) return this.#stores.held().length === 0 ? undefined : "no-member-up";
     if (table.nodes.every(({ id }) => id === self.id)) return live.length === 0 ? "no-member-up" : "all-leaving";
     const { holders } = withoutNode(table, self.id, zones);
-    const needed = this.#stores.held().flatMap((partition) => (this.#stores.get(partition) === undefined ? [] : holders[partition]!));
-    return needed.every((id) => live.some((peer) => peer.id === id)) ? undefined : "holder-down";
+    const needed = this.#stores.held().flatMap((partition) => (this.#stores.get(partition) === undefined ? [] : [holders[partition]!]));
+    if (!needed.flat().every((id) => live.some((peer) => peer.id === id))) return "holder-down";
+    const lasting = new Set(membership.peers().flatMap((member) => (isLasting(member) ? member.id : [])));
+    return needed.every((ids) => ids.some((id) => lasting.has(id))) ? undefined : "only-memory";
   }
 
   #stay(result: Obstacle): Output[] {

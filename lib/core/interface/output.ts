@@ -110,7 +110,7 @@ export interface StalledRepair {
 }
 
 /** How an attempt to leave the cluster ended. With any result but `left` the node remains a member. */
-export type LeaveResult = "left" | "no-member-up" | "only-base-peers" | "all-leaving" | "holder-down" | "timeout";
+export type LeaveResult = "left" | "no-member-up" | "only-base-peers" | "only-memory" | "all-leaving" | "holder-down" | "timeout";
 
 export type ReplicaEvent =
   | PrimaryEvent

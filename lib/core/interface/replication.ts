@@ -8,6 +8,8 @@ export interface Replication {
    * everything that this node accepted from `sinceMs` until this call.
    */
   barrier(sinceMs: number, peers?: number): () => number;
+  /** The number of peers that are up and run with --memory. */
+  peersInMemory(): number;
   /** Calls `listener` whenever such a count may have changed. Returns a function that stops it. */
   onProgress(listener: () => void): () => void;
 }

@@ -5,9 +5,12 @@ import { createHono } from "../../../lib/api/http/exchange/context.ts";
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { SigningSession, type SignedResponse } from "../../../lib/net/auth/signing-session.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
+import { entryAt } from "../../../lib/core/data/layout.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send } from "../../support/http.ts";
-import { startTestNode, type TestNode } from "../../support/nodes.ts";
+import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, secretFile, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
+import { damage } from "../../support/stores.ts";
 
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 const PAIR = '{"key":"k","value":1}';
@@ -240,4 +243,18 @@ test("without a key, tokens and TLS, no credentials are needed", async (t) => {
     );
   }
   t.is((await send(node.url, "GET", "/status")).json.access, undefined);
+});
+
+test("a metrics token sees no key's name in a status", async (t) => {
+  const storage = createMemoryStorage();
+  const file = await secretFile(t, `metrics ${READ_TOKEN}\nrw ${WRITE_TOKEN}\n`);
+  const node = await startTestNode(t, { storage, clusterKeyFile: await clusterKeyFile(t), tokenFile: file });
+  await node.command("SET session:SECRET 1");
+  damage(storage, entryAt("session:SECRET"), 50);
+  node.kv.scrub();
+  await until("the loss", () => node.kv.status().scrub.waiting === 1, [node]);
+  for (const path of ["/status", "/v1/cluster"]) {
+    t.regex((await send(node.url, "GET", path, { headers: bearer(WRITE_TOKEN) })).text, /SECRET/);
+    t.regex((await send(node.url, "GET", path, { headers: bearer(READ_TOKEN) })).text, /^(?!.*SECRET).*"waiting":1/s);
+  }
 });

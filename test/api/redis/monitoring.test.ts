@@ -2,6 +2,7 @@
 import test from "ava";
 import { Redis } from "ioredis";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 import { connectLines } from "./resp-client.ts";
 import { compared } from "../../support/explained.ts";
 
@@ -76,17 +77,22 @@ test("HSCAN returns every field once, in pages, while others are deleted", async
   t.deepEqual(pages.flat().sort(), names.sort());
 });
 
-test("WAIT and WAITAOF return once a peer has any number of writes, and time out for a node that does not exist", async (t) => {
+test("WAIT returns once a peer has any number of writes, and WAITAOF counts only peers with a disk", async (t) => {
   const nodes = await startCluster(t, 2);
   await until("the nodes have met", () => nodes.every(({ kv }) => kv.status().peers.some(({ inSync }) => inSync === true)), nodes);
   const send = await connectLines(t, nodes[0]!.port);
   const replies = await Promise.all([...Array.from({ length: 500 }, (_, i) => `SET k${i} 1`), "DEL k0", "WAIT 1 0"].map(send));
   t.deepEqual([replies.at(-1), nodes[1]!.kv.status().keys], [":1", 499]);
   t.deepEqual(
-    [await send("WAIT 2 20"), await send("WAITAOF 0 1 0"), await send("WAIT 1 -1")],
-    [":1", "[:0 :1]", "-ERR timeout is negative"],
+    [await send("WAIT 2 20"), await send("WAITAOF 0 1 20"), await send("WAIT 1 -1")],
+    [":1", "[:0 :0]", "-ERR timeout is negative"],
   );
   t.regex(await send("WAITAOF 1 0 0"), /^-ERR .*--data/);
+  const durable = await startTestNode(t, { folder: await temporaryFolder(t), peers: nodes.map(({ url }) => url) });
+  const all = [...nodes, durable];
+  await until("all have met", () => nodes[0]!.kv.status().peers.filter(({ inSync }) => inSync === true).length === 2, all);
+  t.deepEqual([await send("SET last 1"), await send("WAITAOF 0 1 0")], ["+OK", "[:0 :1]"]);
+  t.truthy(durable.kv.get("last"));
 });
 
 test("what valkey-cli sends for --memkeys works, and MEMORY USAGE counts a list's few large elements", async (t) => {

@@ -15,6 +15,8 @@ export interface HttpEnv {
     /** Undefined until the request has been admitted to its route. */
     errorFormat: ErrorFormat | undefined;
     unread: UnreadBudget | undefined;
+    /** The request's access token has the role `metrics`. */
+    mayNotSeeKeys: boolean | undefined;
   };
 }
 

@@ -1,6 +1,6 @@
 /** GET /v1/cluster: the status of every node, collected by this one. */
 import * as v from "valibot";
-import { json } from "../exchange/response.ts";
+import { statusJson } from "../operator.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -40,6 +40,6 @@ export function createClusterView({ cluster }: OperationDeps): Operation {
     },
     errorStatuses: [400],
     example: "curl localhost:8001/v1/cluster",
-    handle: async (c, { query: { history } }) => json(c, await cluster(history)),
+    handle: async (c, { query: { history } }) => statusJson(c, await cluster(history)),
   });
 }
