@@ -122,12 +122,12 @@ export const EXPIRY: readonly Exercise[] = [
       if (value === undefined) return "invitation does not exist, or has expired";
       if (ttl === undefined) return "invitation never expires";
       if (ttl <= 60 || ttl > 3_600) return `invitation expires in ${Math.round(ttl)} s`;
-      const { writes, gone } = await why("invitation");
+      const { writes, gone, holders } = await why("invitation");
+      // A touch adds a term, which only the holders list. On a single node it copies the value, with the time of the write.
+      const hasTerm = holders[0]!.writes!.length > writes.length;
+      if (hasTerm || gone.some(({ time }) => time === writes[0]?.time)) return undefined;
       if (gone.length === 0) return "invitation had this ttl from the start: write it with a ttl of 60, and then use touch";
-      // A touch keeps the time of the write.
-      return gone.some(({ time }) => time === writes[0]?.time)
-        ? undefined
-        : "invitation was written a second time: change its ttl with touch";
+      return "invitation was written a second time: change its ttl with touch";
     },
   },
   {
