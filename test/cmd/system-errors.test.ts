@@ -107,7 +107,7 @@ testOnLinux("a node under low limits names the limit, and does not call its data
   await node.client.put("k", 1);
   await node.end("SIGTERM");
   for (const gib of [8, 16]) t.regex(await outcomeOf(t, addressLimit(gib), serve), /^4 .*ulimit -v/, `${gib} GiB`);
-  t.regex(await outcomeOf(t, inShell("ulimit -n 28"), serve), /^4 .*ulimit -n/);
+  t.regex(await outcomeOf(t, inShell("ulimit -n 25"), serve), /^4 .*ulimit -n/);
 
   await node.start({ wrap: addressLimit(32) });
   const redis = await connectResp(t, port);
