@@ -175,7 +175,7 @@ test("files of RIOT and Cloudflare load with their types and TTLs, and those of 
     { key: "unix", value: 1, ttl: seconds },
   ];
   const { stdout } = await runCommand(importCommand, ["-", at], { stdin: JSON.stringify(cloudflare) });
-  t.regex(stdout, /a ttl was read as a Unix time \(1\)\n.*not imported: metadata\n3 new/);
+  t.regex(stdout, /metadata of keys was not imported \(1\)\n.*a ttl was read as a Unix time \(1\)\n3 new/);
   t.deepEqual(await store.get("at"), new Uint8Array([255]));
   for (const key of ["h", "at", "for", "unix"]) t.is(Math.round((await store.read(key))!.expiresInMs! / 3_600_000), 1, key);
   for (const stdin of ["REDIS0011\xfa", "VALKEY080\xfa", "*2\r\n$6\r\nSELECT\r\n", "file appendonly.aof.1.base.rdb seq 1 type b\n"])

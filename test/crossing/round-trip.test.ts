@@ -8,6 +8,7 @@ import { importCommand } from "../../cmd/commands/files/import.ts";
 import { bytesOfName, databasePrefix } from "../../lib/core/data/reserved-keys.ts";
 import { connectResp, type Resp } from "../api/redis/resp-client.ts";
 import { runWithStreams } from "../cmd/terminal.ts";
+import { elementsOf } from "../../lib/core/json/json-parts.ts";
 import { send } from "../support/http.ts";
 import { longTest, longTestIf } from "../support/long.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
@@ -129,7 +130,7 @@ function piped(path: string): Way["copy"] {
 /** Sends each pair by itself, and resolves with the keys that were refused as counters or collections. */
 async function replicated(from: TestNode, to: TestNode): Promise<string> {
   const refused: string[] = [];
-  for (const body of (await send(from.url, "GET", "/store")).text.trim().slice(1, -1).split(",\n").filter(Boolean)) {
+  for (const body of elementsOf((await send(from.url, "GET", "/store")).text.trim())!) {
     const { status, text: reply } = await send(to.url, "POST", "/replicate", { body });
     if (status === 422) refused.push((JSON.parse(body) as { key: string }).key);
     else assert.equal(status, 200, reply);

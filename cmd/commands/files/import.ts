@@ -46,7 +46,7 @@ const args = {
   encoding: {
     type: "string",
     valueHint: "windows-1252",
-    description: "The text's encoding, unless it has a byte order mark. Default: utf-8.",
+    description: "The text's encoding, if it is not UTF-8 and has no byte order mark.",
   },
   "ignore-absent": IGNORE_ABSENT,
   json: { type: "boolean", description: "Prints the counts, warnings and refused records as JSON." },
