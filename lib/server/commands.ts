@@ -16,6 +16,8 @@ export interface CommandsDeps extends Pick<BroadcastDeps, "later"> {
   readonly node: Node;
   readonly policies: Policies;
   readonly valueBytesMax: number;
+  /** True in the default mode. */
+  readonly servesOwnCopy: boolean;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -32,6 +34,7 @@ export function createCommands(deps: CommandsDeps): Commands {
   const broadcast = new Broadcast({
     transport,
     later,
+    pushes: deps.servesOwnCopy ? pushesOf(node) : undefined,
     peers: () => node.replica.membership.peers(),
     recipientsAt: (peer) => node.replica.members.relays.recipientsAt(node.replica.membership.find(peer)!),
     firstExchange: random.uint32(),
@@ -40,6 +43,7 @@ export function createCommands(deps: CommandsDeps): Commands {
     subscribersOf: (channel) => runner.store.channels.countSubscribers(channel),
     onLost: (peer) => log.write("warn", `${peer} cannot keep up with the messages published on this node; some were dropped`),
   });
+  if (deps.servesOwnCopy) node.replication.onProgress(() => broadcast.onProgress());
   const nowMs = (): number => clock.now().wallMs;
   const deletions = createDeletionLog(log);
   deps.parts.add(deletions);
@@ -57,4 +61,15 @@ export function createCommands(deps: CommandsDeps): Commands {
     countAtPeers: (channels) => broadcast.countSubscribers(channels),
   });
   return { runner, broadcast };
+}
+
+function pushesOf(node: Node): BroadcastDeps["pushes"] {
+  const { pusher } = node.replica.copy;
+  return {
+    hurry() {
+      if (pusher.hurryAll()) node.tick("wake");
+      return pusher.position;
+    },
+    isUnderWay: (peer, position) => pusher.isUnderWay(peer, position),
+  };
 }

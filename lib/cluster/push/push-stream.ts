@@ -99,9 +99,11 @@ export class PushStream {
     return this.#start <= from && to <= this.acknowledged;
   }
 
-  /** A client needs this many peers for the changes up to `position`. */
-  hurry(position: number, peers: number): void {
-    if (position > this.sent) this.#peersWanted = Math.max(this.#peersWanted, peers);
+  /** A client needs this many peers for the changes up to `position`. Returns whether that makes the next push more urgent. */
+  hurry(position: number, peers: number): boolean {
+    const isNews = position > this.sent && peers > this.#peersWanted;
+    if (isNews) this.#peersWanted = peers;
+    return isNews;
   }
 
   /** How long the peer is expected to take for a push. Undefined if it cannot be expected to accept one. */
