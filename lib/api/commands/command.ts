@@ -192,7 +192,8 @@ export type Pages = (onPage: (page: Reply) => boolean) => Promise<void>;
 
 /** Runs a client's command, wherever its keys are stored. */
 export function runRouted(store: CommandContext, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
-  return store.routed.run(store, command, args);
+  if (command.effect === "read") return store.routed.run(store, command, args);
+  return store.keyspace.admitting(store.client, () => store.routed.run(store, command, args));
 }
 
 export const MANY = Infinity;

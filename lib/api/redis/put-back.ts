@@ -1,4 +1,5 @@
 /** Returns popped members to their key, for a client that has left while the reply waited for a majority or came from another node. */
+import { THIS_PROCESS } from "../../core/interface/requester.ts";
 import { optionName, runRouted, type CommandContext } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import { argumentsIn } from "../commands/databases.ts";
@@ -16,6 +17,7 @@ export async function putBack(store: CommandContext, name: string, args: readonl
   if (undo === undefined || !Array.isArray(reply)) return reply;
   const [key, ...words] = (reply.flat(2) as (Buffer | Double)[]).map((word) => Buffer.from(word instanceof Double ? word.text : word));
   // Reversed, a list's elements return in their order, and each score comes before its name.
-  await runRouted(store, undo, argumentsIn(store.database, undo, [key!, ...words.reverse()]));
+  // The client's own write could be refused as too old.
+  await runRouted({ ...store, client: THIS_PROCESS }, undo, argumentsIn(store.database, undo, [key!, ...words.reverse()]));
   return NULL_ARRAY;
 }

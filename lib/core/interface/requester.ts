@@ -9,7 +9,7 @@ export interface Requester {
   /** Whether no reply can reach the client, so that a read may stop. A client that has closed its side may still be reading. */
   readonly isGone: () => boolean;
   /**
-   * Call just before a write is handed to a primary. Undefined if it may go now; rejects with `unavailable` if it is too old. The promises
+   * Call just before a write runs or is forwarded. Undefined if it may go now; rejects with `unavailable` if it is too old. The promises
    * of one connection resolve in the order of the calls.
    */
   readonly admitWrite: () => Promise<void> | undefined;

@@ -17,7 +17,7 @@ import {
   type RemoteListing,
   type RemoteRangeOptions,
 } from "../interface/remote.ts";
-import { THIS_PROCESS } from "../interface/requester.ts";
+import { THIS_PROCESS, type Requester } from "../interface/requester.ts";
 import { isPlainWrite, type FirstCopy } from "./first-copy.ts";
 import { openGate } from "./local-source.ts";
 import {
@@ -116,13 +116,20 @@ export class Keyspace {
   /** Rejects with `cross-slot` if keys that must change together cannot. */
   write(operations: readonly KeyOperation[], options: RoutedWriteOptions): Promise<KvReceipt> {
     const write = () => (this.storesAll ? this.kv.apply(operations, options) : writeRouted(this.sources, operations, options));
-    return this.#fetchFor(operations)?.then(write) ?? write();
+    const admit = () => this.admitting(options.client, write);
+    return this.#fetchFor(operations)?.then(admit) ?? admit();
   }
 
   /** Like one `write` for each operation. After a source has failed, its remaining operations get the same error and are not sent. */
   writeEach(operations: readonly KeyOperation[], options: RoutedWriteOptions): Promise<Rejections> {
-    const write = () => writeEach(this.sources, operations, options);
+    const write = () => this.admitting(options.client, () => writeEach(this.sources, operations, options));
     return this.#fetchFor(operations)?.then(write) ?? write();
+  }
+
+  /** Runs a client's write unless it is too old. A primary's gate asks by itself, after the write has waited for a primary. */
+  admitting<T>(client: Requester, write: () => T): T | Promise<Awaited<T>> {
+    const admitted = this.gate.isOpen ? client.admitWrite() : undefined;
+    return admitted === undefined ? write() : (admitted.then(write) as Promise<Awaited<T>>);
   }
 
   list(options: RemoteRangeOptions, onUnavailable?: OnUnavailable): MaybePromise<RemoteListing> {

@@ -6,8 +6,8 @@ import { createForwarding, type Forwarding, type ForwardingDeps } from "../forwa
 import type { HolderDeps } from "../forwarding/holder.ts";
 import type { ServeOptions } from "../options.ts";
 import type { Assembled } from "../parts.ts";
+import { STALL_MS, watchPauses } from "../stalls.ts";
 import { refusalOf } from "./gate.ts";
-import { STALL_MS, watchPauses } from "./pauses.ts";
 import { ALL_KEYS, PrimaryRouter } from "./router.ts";
 import { PrimaryServers, type ForwardListener } from "./servers.ts";
 
@@ -39,10 +39,9 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
     deps.log.write("warn", `This node ${why}. It closes all connections, so that no old request runs`);
     oldRequests.expireConnections();
   };
-  const pauses = watchPauses((ms) =>
+  const pauses = watchPauses(oldRequests, deps.log, (ms) =>
     ms < primary.options.failoverMs ? onStall() : expireConnections(`was paused for ${(ms / 1000).toFixed(1)} s`),
   );
-  oldRequests.watcher = { check: pauses.check, onRefused: (why) => deps.log.write("warn", `refused an old write: ${why}`) };
   const { forwarding, servers, router, inbox, holder } = createForwarding(deps, options, ONE_PARTITION, (own, client) => {
     const finder = new PrimaryServers({ primary, replica, holder: own, client, onStall });
     return { servers: finder, router: new PrimaryRouter(primary, finder) };

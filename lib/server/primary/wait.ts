@@ -1,5 +1,5 @@
 /** One call's wait for a primary that serves it: when to ask again, and when to give up. */
-import { STALL_MS } from "./pauses.ts";
+import { STALL_MS } from "../stalls.ts";
 
 /** The pauses before the same node is asked again. They start short, because a successor is announced just before it serves. */
 const RETRY_MS_MIN = 5;

@@ -5,7 +5,8 @@ import { connect, type Socket } from "node:net";
 import { text as readAll } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
-import { watchPauses } from "../../../lib/server/primary/pauses.ts";
+import { OldRequests } from "../../../lib/net/listener/old-requests.ts";
+import { watchPauses } from "../../../lib/server/stalls.ts";
 import { findingsIn } from "../../../lib/web/run/findings.ts";
 import type { Cluster } from "../../../lib/web/status.ts";
 import { pipeInto, startRedisServer } from "../../api/redis/compare.ts";
@@ -70,7 +71,7 @@ for (const server of ["redis-server", "a single node", "a follower"]) {
       const lines: string[] = [];
       const port = await start(t, server, isSecure, lines);
       let stalls = 0;
-      t.teardown(watchPauses(() => stalls++).stop);
+      t.teardown(watchPauses(new OldRequests(), logInto([]), () => stalls++).stop);
       for (const [name, { text, reply }] of Object.entries(REQUESTS)) {
         if (name === "http" && server === "redis-server") continue;
         for (const ending of ["half-close", "close", "reset"]) {

@@ -7,6 +7,7 @@ import { grpcClient } from "../../api/grpc/support.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { primaryOf, startProcessCluster } from "../../support/process-clusters.ts";
 import type { NodeProcess } from "../../support/processes.ts";
+import { startStar } from "../../support/star.ts";
 import { waitFor } from "../../support/wait.ts";
 import { primaryStatus, range } from "./support.ts";
 
@@ -44,23 +45,23 @@ async function open(t: ExecutionContext, { port }: NodeProcess): Promise<{ socke
 }
 
 /** One client for each kind of write. */
-async function clientsOf(t: ExecutionContext, node: NodeProcess, group: string) {
+async function clientsOf(t: ExecutionContext, node: NodeProcess, group: string, kinds = ALL) {
   const keyOf = (kind: string): string => `${group}:${kind}:`;
   const prepare = await connectLines(t, node.port);
-  for (const kind of ALL) if (kind.startsWith("delete")) await prepare(`SET ${keyOf(kind)} {"holder":"a"}`);
+  for (const kind of kinds) if (kind.startsWith("delete")) await prepare(`SET ${keyOf(kind)} {"holder":"a"}`);
   let clients: Awaited<ReturnType<typeof open>>[] | undefined;
-  const connectAll = async () => (clients ??= await Promise.all(ALL.map(() => open(t, node))));
+  const connectAll = async () => (clients ??= await Promise.all(kinds.map(() => open(t, node))));
   return {
     connect: connectAll,
     async send(how: "write" | "end"): Promise<void> {
-      for (const [at, { socket }] of (await connectAll()).entries()) socket[how](WRITES[ALL[at]!]!(keyOf(ALL[at]!)));
+      for (const [at, { socket }] of (await connectAll()).entries()) socket[how](WRITES[kinds[at]!]!(keyOf(kinds[at]!)));
     },
     /** The node closes a connection only when it has dealt with its requests. */
     closed: () => Promise.all(clients!.map(({ closed }) => closed)),
     async applied(): Promise<string[]> {
       const send = await connectLines(t, node.port);
-      const found = await Promise.all(ALL.map((kind) => send(`EXISTS ${keyOf(kind)}`)));
-      return ALL.filter((kind, at) => found[at] !== (kind.startsWith("delete") ? ":1" : ":0"));
+      const found = await Promise.all(kinds.map((kind) => send(`EXISTS ${keyOf(kind)}`)));
+      return kinds.filter((kind, at) => found[at] !== (kind.startsWith("delete") ? ":1" : ":0"));
     },
   };
 }
@@ -114,6 +115,73 @@ for (const role of ["follower", "primary"]) {
     t.deepEqual([await early.applied(), await late.applied()], [[], []]);
   });
 }
+
+async function allReady(nodes: readonly NodeProcess[]): Promise<void> {
+  for (const { url } of nodes) await waitFor("all nodes to be ready", async () => (await fetch(`${url}/readyz`)).ok, { nodes });
+}
+
+/** Only agreed keys can be locks there. */
+const WITHOUT_LOCKS = ALL.filter((kind) => !/lock/i.test(kind));
+
+for (const [mode, flags] of Object.entries({ "the default mode": [], "a ring": ["--copies=2"] })) {
+  test(`in ${mode}, a node that wakes refuses the writes of clients that have left, and runs the others`, async (t) => {
+    const { nodes } = await startProcessCluster(t, { count: 3, timeout: 60, flags });
+    const node = nodes[0]!;
+    await allReady(nodes);
+    const group = (name: string) => clientsOf(t, node, name, WITHOUT_LOCKS);
+    const [early, late, patient] = await Promise.all([group("early"), group("late"), group("patient")]);
+    const [impatient, producer] = [await open(t, node), await connectLines(t, nodes[1]!.port)];
+    await early.connect();
+    await whilePaused(node, 1_100, async () => {
+      impatient.socket.end("SET order paid\r\n");
+      await Promise.all([early.send("end"), late.send("end"), patient.send("write")]);
+    });
+    await Promise.all([early.closed(), late.closed(), impatient.closed]);
+    t.deepEqual([await early.applied(), await late.applied(), await producer("GET order")], [[], [], "nil $"]);
+    await waitFor("the writes of the clients that stay", async () => (await patient.applied()).length === WITHOUT_LOCKS.length);
+  });
+}
+
+for (const flag of ["--copies=1", "--primary"]) {
+  test(`with ${flag}, a job whose worker has left during a pause is not lost`, async (t) => {
+    const flags = flag === "--primary" ? [flag, "--failover=600"] : [flag];
+    const { nodes } = await startProcessCluster(t, { count: 2, timeout: 60, flags });
+    const holder = flag === "--primary" ? await primaryOf(nodes) : nodes[0]!;
+    const node = nodes.find((one) => one !== holder)!;
+    await allReady(nodes);
+    const producer = await connectLines(t, holder.port);
+    const queues = range(12).map((at) => `jobs${at}`);
+    const workers = await Promise.all(queues.map(() => open(t, node)));
+    let delivered = "";
+    for (const [at, { socket }] of workers.entries())
+      socket.on("data", (text) => (delivered += String(text))).write(`BLPOP ${queues[at]} 0\r\n`);
+    await waitFor("workers to wait", async () => !(await producer("INFO clients")).includes("blocked_clients:0"));
+    const pushes: Promise<string>[] = [];
+    await whilePaused(node, 1_100, async () => {
+      for (const { socket } of workers) socket.end();
+      for (const queue of queues) pushes.push((await connectLines(t, holder.port))(`RPUSH ${queue} job!`));
+    });
+    await Promise.all([...pushes, ...workers.map(({ closed }) => closed)]);
+    const waiting = await Promise.all(queues.map((queue) => producer(`LRANGE ${queue} 0 -1`)));
+    t.is((delivered + waiting.join()).match(/job!/g)?.length, queues.length);
+  });
+}
+
+test("a single node, a hub and a spoke run the writes of clients that have left", async (t) => {
+  const { nodes: star } = await startStar(t, { spokes: 1, timeout: 60 });
+  const { nodes: single } = await startProcessCluster(t, { count: 1 });
+  for (const node of [...star, ...single]) {
+    const clients = await clientsOf(
+      t,
+      node,
+      node.name,
+      WITHOUT_LOCKS.filter((kind) => !WRITES[kind]!("").includes("HTTP")),
+    );
+    await whilePaused(node, 1_100, () => clients.send("end"));
+    await clients.closed();
+    t.deepEqual(await clients.applied(), ["set", "increment", "push", "split", "pipeline", "multi", "script", "delete"], node.name);
+  }
+});
 
 for (const flags of [[], ["--voters=node1,node2,node3"]]) {
   test(`a follower delivers the jobs that were popped during its long pause ${flags.join()}`.trim(), async (t) => {

@@ -144,7 +144,10 @@ export class Transaction {
       if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
       for (const wasWritten of watched.remoteChecks) if (await wasWritten()) return NULL_ARRAY;
       const together = { queue, watched: watched.tags, notes: watched.notes, claim: watched.claim, wasWritten: watched.tracker.hasChanged };
-      return await this.#store.routed.runTogether(this.#store, together);
+      const { keyspace, client, routed } = this.#store;
+      const run = () => routed.runTogether(this.#store, together);
+      const isWrite = queue.some(({ command }) => "effect" in command && command.effect !== "read");
+      return await (isWrite ? keyspace.admitting(client, run) : run());
     } finally {
       watched.tracker.stop();
     }

@@ -50,7 +50,8 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       example: "curl -X PUT 'localhost:8001/v1/locks/lock:report?holder=ada&ttl=30'",
       async handle(c, { key, query }) {
         const stored = storedKey(query.db, key);
-        return json(c, { key, fence: await retrying(() => acquire(storeOf(deps, stored), stored, query, c.env.client)) });
+        const attempt = () => acquire(storeOf(deps, stored), stored, query, c.env.client);
+        return json(c, { key, fence: await deps.keyspace.admitting(c.env.client, () => retrying(attempt)) });
       },
     }),
     unlock: createOperation({
@@ -68,7 +69,8 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       example: "curl -X DELETE 'localhost:8001/v1/locks/lock:report?holder=ada'",
       async handle(c, { key, query }) {
         const stored = storedKey(query.db, key);
-        return json(c, { key, released: await retrying(() => release(storeOf(deps, stored), stored, query.holder, c.env.client)) });
+        const attempt = () => release(storeOf(deps, stored), stored, query.holder, c.env.client);
+        return json(c, { key, released: await deps.keyspace.admitting(c.env.client, () => retrying(attempt)) });
       },
     }),
   };
