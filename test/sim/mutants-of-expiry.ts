@@ -15,6 +15,12 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     replace: "? Math.max(horizon.ms, this.#tickedMs - 30 * 86_400_000) : this.#tickedMs - 30 * 86_400_000;",
   },
   {
+    name: "a ping's context gives a horizon before its writes have arrived",
+    file: "lib/cluster/expiry/horizons.ts",
+    find: " || !this.#store.context.covers(context)",
+    replace: "",
+  },
+  {
     name: "only members that are up must give their proof",
     file: "lib/cluster/expiry/removal-proof.ts",
     find: "contacts.holders.filter(({ id }) => peers.mayHold(id))",

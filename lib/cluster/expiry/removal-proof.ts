@@ -85,10 +85,19 @@ export class RemovalProof {
     return [...holders.map((holder) => this.#timesOf(holder)), ...others];
   }
 
-  /** Without asking anybody. */
+  /** The times that this node knows without asking. Unlike the answers, they hold for every key. */
+  get known(): HolderTimes[] {
+    return this.holders.map(({ id, name, contactMs }) => ({ id, name, contactMs, horizonMs: this.#deps.horizons.of(id) }));
+  }
+
+  /** The earliest horizon of the nodes that would be asked; 0 if there are none. */
+  get askedHorizonMs(): number {
+    const horizons = this.holders.filter((holder) => this.#isAsked(holder)).map(({ id }) => this.#deps.horizons.of(id));
+    return horizons.length === 0 ? 0 : Math.min(...horizons);
+  }
+
   isProven(lifetime: Lifetime): boolean {
-    const times = this.holders.map(({ id, name, contactMs }) => ({ id, name, contactMs, horizonMs: this.#deps.horizons.of(id) }));
-    return whoMayHold(times, lifetime) === undefined;
+    return whoMayHold(this.known, lifetime) === undefined;
   }
 
   hasUnseenWrites(key: EntryKey): boolean {

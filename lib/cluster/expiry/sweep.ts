@@ -110,8 +110,8 @@ export class Sweep {
   readonly #batch = new Map<EntryKey, boolean>();
   /** The same for keys with renewals. `next`: where their removal goes on. */
   readonly #renewed = new Map<EntryKey, { readonly isForeign: boolean; next: EntryKey | undefined }>();
-  /** The same for strings and fields, each with its row in the expiry index. */
-  readonly #values = new Map<EntryKey, { readonly isForeign: boolean; readonly row: StorageKey }>();
+  /** The same for strings and fields, each with its row in the expiry index. Those that the horizons prove are not asked about. */
+  readonly #values = new Map<EntryKey, { readonly isForeign: boolean; readonly row: StorageKey; readonly isAsked: boolean }>();
   /** The keys of all three, as they will be asked about. Only the last list takes more. */
   #lists: { readonly keys: EntryKey[]; bytes: number }[] = [];
   #questionsMax = 1;
@@ -186,7 +186,8 @@ export class Sweep {
   /** Returns false if some are left for the next slice. */
   #removeValues(proven: readonly HolderTimes[], { wallMs }: Now, slice: Slice, swept: Swept, isFull: () => boolean): boolean {
     const store = this.#store;
-    for (const [key, { isForeign, row }] of this.#values) {
+    const { known } = this.#proof;
+    for (const [key, { isForeign, row, isAsked }] of this.#values) {
       if (isFull()) return false;
       let held: Siblings;
       try {
@@ -206,7 +207,7 @@ export class Sweep {
       this.#pass.hasHeldForeign ||= isReserved && isForeign;
       // A peer that lacks a zero may yet increment the deleted counter.
       const isBusy = held.some(isZero) ? this.#proof.differs(key) : this.#proof.hasUnseenWrites(key);
-      const ended = isReserved ? [] : this.#endedGroups(proven, held, wallMs, isForeign, isBusy);
+      const ended = isReserved ? [] : this.#endedGroups(isAsked ? proven : known, held, wallMs, isForeign, isBusy);
       if (ended.length === 0) continue;
       const change = store.remove(key, dotsOf(ended), wallMs, held)!;
       swept.entries.push(change.entry);
@@ -237,15 +238,18 @@ export class Sweep {
     if (this.#isAtEnd && this.#mayStartAgain(now)) this.#startAgain(now);
     const dueMs = now.wallMs - (holders === 0 ? 0 : ASKED_AFTER_MS);
     const size = (): number => this.#batch.size + this.#renewed.size + this.#values.size;
-    const isFull = (): boolean => (holders === 0 ? size() >= limit : this.#lists.length >= this.#questionsMax && !this.#hasOpenList);
+    const needsAnswers = (): boolean => holders > 0 && this.#lists.length > 0;
+    const isFull = (): boolean => (needsAnswers() ? this.#lists.length >= this.#questionsMax && !this.#hasOpenList : size() >= limit);
     this.#isAtEnd = this.#scan(dueMs, limit, slice, isFull);
     if (this.#isAtEnd) this.#pass.readMs ??= now.monotonicMs;
     swept.hasMore = !this.#isAtEnd && !isFull();
     if (swept.hasMore) return;
     // Even without keys, the answers may bring the horizon of a node that is out of reach.
     if (size() === 0 && (this.#pass.hasAsked || !this.#pass.hasHeld)) return this.#onEnd();
+    this.#isAsked = true;
+    if (size() > 0 && this.#lists.length === 0) return;
     swept.questions.push(...this.#proof.ask(this.#lists.length === 0 ? [[]] : this.#lists.map(({ keys }) => keys), now));
-    this.#isAsked = this.#pass.hasAsked = true;
+    this.#pass.hasAsked = true;
     const everyMs = Math.max(Math.min(this.#deps.pingEveryMs / 2, ROUND_EVERY_MS.max), holders * ROUND_EVERY_MS.perHolder);
     if (this.#isAtEnd && swept.questions.length > 0) this.#nextRoundMs = now.monotonicMs + everyMs;
   }
@@ -265,13 +269,14 @@ export class Sweep {
   #scan(dueMs: number, limit: number, slice: Slice, isFull: () => boolean): boolean {
     const store = this.#store;
     const pass = this.#pass;
-    const { absent } = this.#proof;
+    const { absent, known, askedHorizonMs } = this.#proof;
+    const provenEnd = expiryAfter(askedHorizonMs);
     const dueEnd = DUE + scoreChars(dueMs + 1);
     let visited = 0;
     const visit = ({ key: row, value }: Row): boolean => {
       if (isFull() || (visited > 0 && slice.isOver)) return false;
       visited++;
-      if (row.startsWith(EXPIRY)) return this.#visitValue(row, keyOfRow(value), dueMs, absent, slice);
+      if (row.startsWith(EXPIRY)) return this.#visitValue(row, keyOfRow(value), dueMs, absent, row < provenEnd ? known : undefined, slice);
       if (row.startsWith(RENEWED)) return this.#visitRenewed(row, dueMs, absent, slice);
       const isDue = row.startsWith(DUE);
       const isForeign = isDue && row >= dueEnd;
@@ -310,14 +315,22 @@ export class Sweep {
     return areCollectionsDone && takeDue(EXPIRY);
   }
 
-  /** Usually a row is due and nobody is absent, so the entry is read only after the answers. */
-  #visitValue(row: StorageKey, key: EntryKey, dueMs: number, absent: readonly HolderTimes[], slice: Slice): true {
+  /** Usually a row is due and nobody is absent, so the entry is read only after the answers. `known`: given if it may prove the expiry. */
+  #visitValue(
+    row: StorageKey,
+    key: EntryKey,
+    dueMs: number,
+    absent: readonly HolderTimes[],
+    known: readonly HolderTimes[] | undefined,
+    slice: Slice,
+  ): true {
     const isForeign = row >= expiryAfter(dueMs);
     slice.spend(0);
     const mayStay = absent.length > 0 || isForeign || this.#store.floor.ms < dueMs;
     if (this.#values.has(key) || (mayStay && this.#endedGroups(absent, this.#store.read(key), dueMs, isForeign).length === 0)) return true;
-    this.#values.set(key, { isForeign, row });
-    this.#addToQuestion(key);
+    const isAsked = known === undefined || needsQuestion(this.#store.read(key), known);
+    this.#values.set(key, { isForeign, row, isAsked });
+    if (isAsked) this.#addToQuestion(key);
     return true;
   }
 
@@ -417,6 +430,11 @@ export function heldIn(copies: Iterable<{ readonly expiry: Sweep }>): HeldFor[] 
 
 function addTo(total: Map<string, HeldFor>, { id, name, contactMs }: Omit<HeldFor, "count">, count: number): void {
   total.set(id || name, { id, name, contactMs, count: count + (total.get(id || name)?.count ?? 0) });
+}
+
+/** Only an answer shows whether a peer has a zero. */
+function needsQuestion(held: Siblings, known: readonly HolderTimes[]): boolean {
+  return held.some(isZero) || whoMayHold(known, lifetimeIn(held)) !== undefined;
 }
 
 function isExpired({ hasExpired, hasPartlyExpired }: KeyState): boolean {

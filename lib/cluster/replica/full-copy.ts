@@ -159,7 +159,7 @@ export class FullCopy implements Placement {
     const why = ping.extras?.ring === undefined ? undefined : `that node is partitioned and this one is not. ${LAYOUT_ADVICE}`;
     this.copy.puller.onPing(member.address, ping.extras?.isCatchingUp === true, now);
     if (ping.extras?.isPushing === true || this.copy.pusher.isSlowTo(member.address, now)) this.copy.onSlowPush(member.address, now);
-    if (why === undefined) this.copy.onCompared(member, sameSummary(ping.summary, this.summary()), now, ping.extras?.seen);
+    if (why === undefined) this.copy.onCompared(member, sameSummary(ping.summary, this.summary()), now, ping);
     return [...this.#node.members.noteLayout(member, ping, why), ...this.#leave.onPing(ping, member, now)];
   }
 

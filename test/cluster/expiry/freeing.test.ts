@@ -1,7 +1,7 @@
 /** Expired collections leave the disk, although their removal needs proof. */
 import test from "ava";
 import { QUESTION_KEYS_MAX } from "../../../lib/core/wire/expiry-proof.ts";
-import { longTestIf } from "../../support/long.ts";
+import { longTest, longTestIf } from "../../support/long.ts";
 import { listing, SETTINGS } from "../../support/virtual-cluster.ts";
 import { HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster, sessions, setField } from "./sessions.ts";
 
@@ -133,4 +133,18 @@ test("a backlog takes ever fewer round trips", async (t) => {
   // The questions of one round have consecutive numbers, and the push of its removals follows.
   const rounds = questions.filter((exchange) => !questions.includes(exchange - 1));
   t.deepEqual([cluster.stored(keys).length, questions.length, rounds.length], [0, 8, 4]);
+});
+
+longTest("under steady writes, the pings prove expiries, so a fast writer does not depend on round trips", async (t) => {
+  const cluster = await SessionCluster.started(listing(2), { settings: { ...SETTINGS, linkMs: 1_500 } });
+  const { events } = cluster.world;
+  const { store, running } = cluster.machine("n1");
+  for (let afterMs = 0; afterMs < 30_000; afterMs += 100)
+    for (const node of ["n1", "n2"])
+      events.after(afterMs, () => void cluster.kv(node).write([{ key: `sliding/${node}`, value: Buffer.from("1") }]));
+  await cluster.pass(10_000);
+  const lifetime = { beganMs: 0, endedMs: running!.clock.now().wallMs };
+  t.true(store!.mayBeExtended(lifetime));
+  await cluster.pass(19_000);
+  t.false(store!.mayBeExtended(lifetime));
 });

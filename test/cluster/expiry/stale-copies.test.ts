@@ -64,6 +64,21 @@ test("a node whose full disk has refused the extensions keeps the collections", 
   t.deepEqual(cluster.missing(KEYS), []);
 });
 
+test("the context in a busy peer's ping proves nothing until its extensions have arrived", async (t) => {
+  const cluster = await SessionCluster.started(listing(2));
+  await cluster.run(
+    "n1",
+    KEYS.map((key) => ({ key, value: Buffer.from("1"), ttlMs: 20_000 })),
+  );
+  cluster.machine("n1").disk.fullUntilMs = Infinity;
+  await cluster.extend("n2", KEYS, LONG_MS);
+  cluster.keepWriting(MINUTE_MS);
+  await cluster.pass(MINUTE_MS);
+  cluster.machine("n1").disk.fullUntilMs = 0;
+  await cluster.pass(90_000);
+  t.deepEqual(cluster.missing(KEYS), []);
+});
+
 test("a hub that no longer pings its spoke keeps what the spoke may have extended, also after a restart", async (t) => {
   const cluster = await SessionCluster.started([listing(1)[0]!, { name: "n2", peers: ["n1"], startMs: 0 }]);
   await cluster.create("n1", KEYS, 30 * MINUTE_MS);
