@@ -2,11 +2,14 @@
  * Writes agreed keys. etcd can only put and delete, on condition that keys have given revisions (commit.ts). Every other write is a
  * transaction ("Transactions" in lib/README.md): it reads its keys, applies its operations to a draft, and commits the result.
  */
+import { membersInJson } from "../../core/collections/member-json.ts";
+import { policyOfShape, wholeTypeOf } from "../../core/collections/whole.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { checkKey } from "../../core/interface/checks.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
-import type { Check, KeyOperation } from "../../core/interface/operation.ts";
+import type { Check, KeyOperation, Put } from "../../core/interface/operation.ts";
 import type { RemoteWriteOptions } from "../../core/interface/remote.ts";
+import { textOf } from "../../core/policy/stored.ts";
 import { remoteRetryLimit, snapshotOf, type Conflict } from "../../core/transactions/backend.ts";
 import { checkConditions, type Draft, type Snapshot } from "../../core/transactions/draft.ts";
 import { Transactions } from "../../core/transactions/transactions.ts";
@@ -96,7 +99,8 @@ export class Writes {
     const isCounting = operations.length === 1 && operations[0]!.kind === "increment" && operations[0]!.condition === undefined;
     const body = async (draft: Draft): Promise<Written & { readonly draft: Draft }> => {
       checkPreconditions(operations, draft, options);
-      const { changed, values } = await draft.write(operations);
+      const typed = operations.map((one, at) => (keys.indexOf(one.key) === at ? keepingType(one, draft.get(one.key)) : one));
+      const { changed, values } = await draft.write(typed);
       return { draft, changed, values: values! };
     };
     const { draft, changed, values } = await this.transactions.run([...new Set(keys)], body, isCounting ? "shared" : "alone");
@@ -151,13 +155,27 @@ function needsNoRead(operation: KeyOperation): operation is Change | Check {
       const { token, keptExpiryMs = 0, ttlMs, condition } = operation;
       // Clients poll a held lock. Without a read, each attempt would grant and revoke a lease.
       const takesLock = condition?.kind === "absent" && ttlMs !== undefined;
-      return token === undefined && keptExpiryMs === 0 && !takesLock;
+      const mayKeepType = condition?.kind !== "absent" && untypedShapeOf(operation) !== undefined;
+      return token === undefined && keptExpiryMs === 0 && !takesLock && !mayKeepType;
     }
     case "delete":
       return operation.token === undefined;
     default:
       return operation.kind === "check";
   }
+}
+
+function untypedShapeOf({ contentType = "", value, parts }: Put): Put["parts"] {
+  return parts === undefined ? policyOfShape({ contentType, value }) : undefined;
+}
+
+/** As with any other key, JSON in the shape of the key's hash or set replaces its members. A collection cannot be empty. */
+function keepingType(operation: KeyOperation, current: KvValue | undefined): KeyOperation {
+  if (operation.kind !== "put" || current === undefined) return operation;
+  const parts = untypedShapeOf(operation);
+  const type = parts === current.rule ? wholeTypeOf(current, "agreed") : undefined;
+  const members = type && membersInJson(type, textOf(operation));
+  return members === undefined || members.length === 0 ? operation : { ...operation, parts };
 }
 
 /** Throws `condition-failed`. */

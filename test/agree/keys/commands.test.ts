@@ -11,6 +11,7 @@ import { grpcClient } from "../../api/grpc/support.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { runCommand } from "../../cmd/terminal.ts";
 import { entry, externalStore, openBroker, startAt } from "../../net/mqtt/support.ts";
+import { send } from "../../support/http.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { compared } from "../../support/explained.ts";
@@ -195,4 +196,29 @@ test.serial("concurrent bit and HyperLogLog writes of agreed keys all count, and
   t.deepEqual(await Promise.all(reads.map(clients[0])), [":4", ":4", "[:4]"]);
   const script = "redis.call('RENAME',KEYS[1],KEYS[2])return(redis.call('KEYS','lock:[bn]*'))";
   t.is(await clients[1](`EVAL ${script} 2 lock:bits lock:new`), "[$lock:new]");
+});
+
+test.serial("a PUT keeps a hash or a set whose shape it has, as with other keys", async (t) => {
+  const [one, two] = await startTwo(t);
+  const put = (key: string, body: string, headers = {}, { url } = one) =>
+    send(url, "PUT", `/v1/kv/${key}`, { body, headers: { "content-type": "application/json", ...headers } });
+  for (const [create, body, type] of [
+    ["HSET KEY a 1", '{"b":"2"}', "hash"],
+    ["SADD KEY a", '["b"]', "set"],
+    ["HSET KEY a 1", '["b"]', "string"],
+    ["HSET KEY a 1", "{}", "string"],
+    ["SET KEY a", '{"b":"2"}', "string"],
+  ] as const)
+    for (const key of ["name:k", "plain"])
+      for (const isConditional of [false, true]) {
+        await one.command(`DEL ${key}`);
+        await one.command(create.replace("KEY", key));
+        const { etag } = (await send(one.url, "GET", `/v1/kv/${key}`)).headers;
+        t.is((await put(key, body, isConditional ? { "if-match": etag } : {})).status, 200);
+        const read = await send(one.url, "GET", `/v1/kv/${key}`);
+        t.deepEqual([read.headers["concord-type"], read.json], [type, JSON.parse(body)], `${key} after ${create} and ${body}`);
+      }
+
+  const writes = Array.from({ length: 40 }, (_, n) => put("name:busy", `{"n":${n}}`, {}, [one, two][n % 2]));
+  t.deepEqual(new Set((await Promise.all(writes)).map(({ status }) => status)), new Set([200]), "rival writers do not fail");
 });
