@@ -68,7 +68,7 @@ for (const [rule, mode] of ["roundrobin", "leastconn"].flatMap((one) => ["http",
     t.deepEqual(shown(mirrors[0]!), { flag: "newer" });
   });
 
-test.serial("a mirror whose listing always comes from another node shows it, is not live, and keeps trying", async (t) => {
+test.serial("a mirror whose listing always comes from another node fails, and names the cause", async (t) => {
   const cluster = await startProcessCluster(t, { count: 2, proxied: true, flags: ["--insecure"] });
   const [a, b] = cluster.nodes as [NodeProcess, NodeProcess];
   await a.client.put("flag", "old");
@@ -78,12 +78,12 @@ test.serial("a mirror whose listing always comes from another node shows it, is 
   const [port, listed] = [await freePort(), await openProxy(t, b.port)];
   const routes = `location /v1/watch { proxy_pass ${a.url}; proxy_buffering off; } location / { proxy_pass ${listed.url}; }`;
   await startNginx(t, `server { listen 127.0.0.1:${port}; ${routes} }`, port);
-  const mirror = connect(`http://127.0.0.1:${port}`).mirror();
+  const store = connect(`http://127.0.0.1:${port}`);
+  await t.throwsAsync(store.mirror().ready, { code: "invalid", message: /keep each client on one node/ });
+  listed.targetPort = a.port;
+  const mirror = store.mirror();
   t.teardown(() => mirror.close());
   await mirror.ready;
-  t.deepEqual([mirror.state, shown(mirror)], ["reconnecting", { flag: "old" }]);
-  listed.targetPort = a.port;
-  await waitFor("a live mirror", () => mirror.state === "live");
   t.deepEqual(shown(mirror), { flag: "new" });
 });
 

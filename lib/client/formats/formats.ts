@@ -144,14 +144,10 @@ async function matchPairs({ json, text, sample }: Probe, { format }: FileOptions
   if (kind === "object" && !isNamed && !(startsWithPair && (isOneLine || hasOnly(members, PAIR_MEMBERS)))) return undefined;
   // A faulty first record must not turn the pairs after it into rows of a table.
   if (!startsWithPair && !isNamed && !(await someRecordHas(text(), "key", "value"))) return undefined;
-  if (!isNamed && mayBeConsul(json, sample)) return { read: readDoubtfulPairs };
+  if (!isNamed && mayBeConsul(json, sample))
+    throw new FormatError("the values look like base64: add --format=consul to decode them, or --format=pairs to store them as they are");
   return isOneLine ? { detail: "one per line", read: readPairLines } : { read: readPairs };
 }
-
-const readDoubtfulPairs: Reader = (text, report) => {
-  report.warn("the values look like base64, and are not decoded: for an export of Consul, add --format=consul");
-  return readPairs(text, report);
-};
 
 /** As in `{"0":{"k":"v"}}`, which several tools for Redis write. */
 function isByDatabase({ members }: JsonShape): boolean {

@@ -142,6 +142,6 @@ function parseDocument(members: Members, line: number, { warn }: Report): Parsed
     return undefined;
   }
   if (members.has("_attachments")) warn("attachments were not imported", 1, "left out");
-  if (members.has("_conflicts")) warn("conflicting revisions were not imported");
+  if (members.has("_conflicts")) warn("conflicting revisions were not imported", 1, "left out");
   return recordOf(line, id, jsonObject([...members].filter(([name]) => !RESERVED.test(name))));
 }

@@ -211,12 +211,11 @@ test("redis-dump: sorted sets are read, and a dump of several databases is refus
   t.is((await read('{"key":"a","value":1,"db":0}\n{"key":"b","value":1,"db":5}')).lines.length, 2, "not a dump of Redis");
 });
 
-test("Consul keys need no flags if the format is named", async (t) => {
+test("pairs that may be Consul keys without flags are read only if the format is named", async (t) => {
   const file = '[{"key":"a","value":"aGk="}]';
   t.deepEqual((await read(file, { format: "consul" })).lines, ['{"key":"a","value":"hi","contentType":"text/plain; charset=utf-8"}']);
-  const guessed = await read(file);
-  t.is(guessed.format, "pairs");
-  t.regex([...guessed.warnings].join(), /--format=consul/);
+  await t.throwsAsync(read(file), { instanceOf: FormatError, message: /look like base64.*--format=consul.*--format=pairs/ });
+  t.deepEqual((await read(file, { format: "pairs" })).lines, [string("a", "aGk=")]);
   for (const other of ['"test"', '"hi"', "1234"])
     t.deepEqual([...(await read(`[{"key":"a","value":"aGk="},{"key":"b","value":${other}}]`)).warnings], [], other);
 });

@@ -94,16 +94,21 @@ test("a permanent load error closes the mirror and is reported", async (t) => {
   t.deepEqual([stopped.state, stopped.failure], ["closed", undefined]);
 });
 
-test("a mirror whose balancer never lists at the watched node still loads, after twenty attempts", async (t) => {
-  const [watched, listed] = [await startTestNode(t), await startTestNode(t)];
-  await connect(listed.url).put("k", 1);
-  let listings = 0;
-  const balanced: Fetch = (input, init) =>
-    fetch(input.includes("/v1/kv") && ++listings > 0 ? input.replace(watched.url, listed.url) : input, init);
-  const mirror = connect({ nodes: [watched.url], fetch: balanced }).mirror();
-  t.teardown(() => mirror.close());
-  await mirror.ready;
-  t.deepEqual([shown(mirror), listings], [{ k: 1 }, 20]);
+test("a mirror takes no listing from another node than the watched one, and fails if its balancer never leads there", async (t) => {
+  const [watched, other] = [await startTestNode(t), await startTestNode(t)];
+  await connect(watched.url).put("k", "new");
+  await connect(other.url).put("k", "old");
+  const mirrorAfter = (misledListings: number) => {
+    const balanced: Fetch = (input, init) =>
+      fetch(input.includes("/v1/kv") && misledListings-- > 0 ? input.replace(watched.url, other.url) : input, init);
+    const mirror = connect({ nodes: [watched.url], fetch: balanced }).mirror();
+    t.teardown(() => mirror.close());
+    return mirror;
+  };
+  const unlucky = mirrorAfter(70);
+  await unlucky.ready;
+  t.deepEqual([shown(unlucky), unlucky.state], [{ k: "new" }, "live"]);
+  await t.throwsAsync(mirrorAfter(Infinity).ready, { code: "invalid", message: /different nodes.*keep each client on one node/ });
 });
 
 test("loaded mirrors stay readable while their access token is refused, and then follow again", async (t) => {

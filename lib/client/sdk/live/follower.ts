@@ -12,9 +12,6 @@ import type { Calls, Change, KeyEvent, LiveWatch, LiveWatchOptions, WatchState }
 import { backoffMs, isFinal, type OpenWatch } from "../watch.ts";
 import type { WatchCall } from "./shared-watch.ts";
 
-/** The load balancers that a warning has named. */
-const warned = new Set<string>();
-
 export interface FollowerDeps extends Pick<Calls<Record<string, unknown>>, "read"> {
   readonly nodes: Nodes;
   readonly watch: WatchCall;
@@ -26,8 +23,11 @@ type Report = (event: KeyEvent<unknown>, isListed?: boolean) => void | Promise<v
 /** How many further requests for one page are sent together, in turn. A balancer that counts connections spreads only those that overlap. */
 const BURSTS = [1, 1, 1, 4, 12];
 
-/** A listing is costly, and the balancer may never lead to the watched node. */
-const DOUBT_BACKOFFS = 10;
+/** After this many rounds of bursts, a first load fails. With ten nodes behind a random balancer, that is one page in 20,000. */
+const FIRST_LOAD_ROUNDS = 5;
+
+/** A later load goes on, with long pauses: a listing is costly, and the balancer may never lead to the watched node. */
+const ROUND_BACKOFFS = 10;
 
 export class KeyFollower {
   readonly watch: OpenWatch;
@@ -43,8 +43,6 @@ export class KeyFollower {
   #changed: Set<string> | undefined;
   #hasLoaded = false;
   #hasReportedKeys = false;
-  /** How many loads have come from another node than the watched one. */
-  #doubts = 0;
 
   constructor(deps: FollowerDeps, options: LiveWatchOptions, report: Report) {
     const { prefix = "", signal } = options;
@@ -106,25 +104,23 @@ export class KeyFollower {
   /** Ends when the keys are reported, or a newer load has superseded this one. */
   async #load(): Promise<void> {
     const changed = (this.#changed = new Set());
-    const load: Load = { changed, isCurrent: () => this.#changed === changed, isFromOther: false };
+    const load: Load = { changed, isCurrent: () => this.#changed === changed, isFirst: !this.#hasLoaded };
     this.#updateState();
     let failures = 0;
     while (load.isCurrent() && (await this.#list(load).catch(this.#catchTransient)) === FAILED)
       await pause(backoffMs(failures++), this.closed);
     if (!load.isCurrent()) return;
     this.#hasLoaded = true;
-    if (!load.isFromOther) this.#changed = undefined;
+    this.#changed = undefined;
     this.#updateState();
     await this.#report({ kind: "caught-up" });
-    if (load.isCurrent()) await pause(backoffMs(this.#doubts++) * DOUBT_BACKOFFS, this.closed);
-    if (load.isCurrent()) await this.#reset();
   }
 
   async #list(load: Load): Promise<typeof FAILED | undefined> {
     const { node, run } = this.watch;
     const nodes = node === undefined ? this.#deps.nodes : this.#deps.nodes.at(node);
     if (this.#hasLoaded && this.#hasReportedKeys && (await mayLackKeys(nodes, this.closed))) return FAILED;
-    const entries = listKeys(run === undefined ? nodes : atRun(nodes, run, load), {
+    const entries = listKeys(run === undefined ? nodes : atRun(nodes, run, load, this.closed), {
       prefix: this.#options.prefix ?? "",
       signal: this.closed,
     });
@@ -149,8 +145,7 @@ interface Load {
   readonly changed: ReadonlySet<string>;
   /** False once a newer load has superseded this one. */
   isCurrent(): boolean;
-  /** A page has come from another node than the watched one. It may lack a change that the watch will never report. */
-  isFromOther: boolean;
+  readonly isFirst: boolean;
 }
 
 /** A node that has started empty and has not heard from a peer serves what it has. The keys reported before are better than that. */
@@ -164,25 +159,25 @@ async function mayLackKeys(nodes: Nodes, signal: AbortSignal): Promise<boolean> 
   }
 }
 
-/** Asks a load balancer again until the watched node answers. If that fails, it notes so in `load`, and takes another node's page. */
-function atRun(nodes: Nodes, run: string, load: Load): Nodes {
+/** Asks a load balancer again until the watched node answers. Another node's page may lack a change that the watch will never report. */
+function atRun(nodes: Nodes, run: string, load: Load, signal: AbortSignal): Nodes {
   const request: Nodes["request"] = async (attempt) => {
     // A balancer of connections chooses again only for a new one.
     const again = { ...attempt, request: { ...attempt.request, headers: { connection: "close" } } };
     const isWatched = ({ headers }: typeof reply): boolean => headers.get("concord-run") === run;
     let reply = await nodes.request(attempt);
-    for (const size of BURSTS) {
-      if (isWatched(reply) || load.isFromOther || !load.isCurrent()) return reply;
-      const replies = await Promise.all(Array.from({ length: size }, () => nodes.request(again)));
-      reply = replies.find(isWatched) ?? reply;
+    for (let round = 0; !load.isFirst || round < FIRST_LOAD_ROUNDS; round++) {
+      for (const size of BURSTS) {
+        if (!load.isCurrent()) return reply;
+        if (isWatched(reply)) break;
+        const replies = await Promise.all(Array.from({ length: size }, () => nodes.request(again)));
+        reply = replies.find(isWatched) ?? reply;
+      }
+      if (isWatched(reply)) return reply;
+      if (!load.isFirst) await pause(backoffMs(round) * ROUND_BACKOFFS, signal);
     }
-    if (isWatched(reply)) return reply;
-    load.isFromOther = true;
-    const problem = `a mirror may be outdated, because ${reply.node} has sent its watch and its listing to different nodes`;
-    // eslint-disable-next-line no-console -- a client has no log
-    if (!warned.has(reply.node)) console.warn(`concord: ${problem}; make the load balancer keep each client on one node`);
-    warned.add(reply.node);
-    return reply;
+    const problem = `${reply.node} keeps sending the watch and the listing to different nodes, so keys could be outdated`;
+    throw new ClientError("invalid", `${problem}; make the load balancer keep each client on one node`, { node: reply.node });
   };
   return { ...nodes, request };
 }
