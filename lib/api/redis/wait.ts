@@ -27,19 +27,18 @@ export const WAIT_COMMANDS: readonly SessionCommand[] = [
       const { isDurable } = session.about;
       if (parseInteger(local!) > 0 && !isDurable)
         throw new CommandError("ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled: start the node with --data");
-      // Any node without a disk may be among the holders. So may this one, if it has forwarded the writes.
-      const { replication, keyspace } = session.store;
-      const diskless = (replication?.peersInMemory() ?? 0) + Number(!isDurable && !keyspace.storesAll);
-      return andThen(waitFor(session, nodes!, ms!, diskless), (peers) => [Number(isDurable), Math.max(0, peers - diskless)]);
+      // Among nodes that all have disks, it is a plain WAIT.
+      const onDisk = !isDurable || session.store.replication?.hasPeerInMemory() === true;
+      return andThen(waitFor(session, nodes!, ms!, onDisk), (peers) => [Number(isDurable), peers]);
     },
   },
 ];
 
-function waitFor(session: Session, nodes: Buffer, ms: Buffer, more = 0): number | Promise<number> {
+function waitFor(session: Session, nodes: Buffer, ms: Buffer, onDisk = false): number | Promise<number> {
   const peers = parseInteger(nodes);
   const timeoutMs = parseInteger(ms);
   if (timeoutMs < 0) throw new CommandError("ERR timeout is negative");
-  return session.waitFor(peers > 0 ? peers + more : peers, timeoutMs);
+  return session.waitFor(peers, timeoutMs, onDisk);
 }
 
 /** Stands for the keys of a command that names none, such as FLUSHDB. They are all at the primary. */
@@ -71,14 +70,14 @@ export class WriteTracker {
   }
 
   /** Keys that are stored in different places have different holders, so the smallest count is the result. */
-  waitFor(store: CommandContext, peers: number, timeoutMs: number): number | Promise<number> {
+  waitFor(store: CommandContext, peers: number, timeoutMs: number, onDisk: boolean): number | Promise<number> {
     this.#hasWaited = true;
-    const here = () => awaitCopies(store, this.#sinceMs, peers, timeoutMs);
+    const here = () => awaitCopies(store, this.#sinceMs, peers, timeoutMs, onDisk);
     if (this.#remote.size === 0) return here();
     const numbers = [peers, timeoutMs, Math.ceil((store.replication?.now() ?? 0) - this.#sinceMs)].map((one) => Buffer.from(String(one)));
     const counts = [...this.#remote].map(async ([source, key]) => {
       if (source.runCommands !== undefined) {
-        const count = (await runRouted(store, WAIT_AT_HOLDER, [key, ...numbers])) as number;
+        const count = (await runRouted(store, WAIT_AT_HOLDER, [key, ...numbers, ...(onDisk ? [Buffer.from("DISK")] : [])])) as number;
         // A holder can vouch only for the writes that it has accepted itself.
         return source.hasLeftWrites?.((store.replication?.now() ?? 0) - this.#sinceMs) === true ? 0 : count;
       }

@@ -20,18 +20,21 @@ export class NodeReplication implements Replication {
     return this.#clock.now().monotonicMs;
   }
 
-  barrier(sinceMs: number, peers?: number): () => number {
+  barrier(sinceMs: number, peers?: number, onDisk = false): () => number {
     const { placement, membership } = this.#replica;
     const now = this.#clock.now();
-    const counts = [...placement.copies].flatMap(({ pusher }) => pusher.barrier(sinceMs, now, peers) ?? []);
-    if (counts.length === 0) return () => membership.peers().filter(({ isUp }) => isUp).length;
+    const isCounted = (address: string): boolean => !onDisk || membership.find(address)?.unfit !== "memory";
+    // The fastest peers may be those that do not count.
+    const hurried = onDisk ? Infinity : peers;
+    const counts = [...placement.copies].flatMap(({ pusher }) => pusher.barrier(sinceMs, now, hurried, isCounted) ?? []);
+    if (counts.length === 0) return () => membership.peers().filter(({ isUp, address }) => isUp && isCounted(address)).length;
     this.#wake();
     // Partitions have different holders.
     return () => Math.min(...counts.map((count) => count()));
   }
 
-  peersInMemory(): number {
-    return this.#replica.membership.peers().filter(({ isUp, unfit }) => isUp && unfit === "memory").length;
+  hasPeerInMemory(): boolean {
+    return this.#replica.membership.peers().some(({ unfit }) => unfit === "memory");
   }
 
   onProgress(listener: () => void): () => void {

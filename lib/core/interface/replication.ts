@@ -5,11 +5,11 @@ export interface Replication {
   now(): number;
   /**
    * Has the queued pushes sent at once, to the fastest `peers` or else to all. Returns a function that counts the peers which durably hold
-   * everything that this node accepted from `sinceMs` until this call.
+   * everything that this node accepted from `sinceMs` until this call. `onDisk` leaves out those that run with --memory.
    */
-  barrier(sinceMs: number, peers?: number): () => number;
-  /** The number of peers that are up and run with --memory. */
-  peersInMemory(): number;
+  barrier(sinceMs: number, peers?: number, onDisk?: boolean): () => number;
+  /** Whether a peer runs with --memory. */
+  hasPeerInMemory(): boolean;
   /** Calls `listener` whenever such a count may have changed. Returns a function that stops it. */
   onProgress(listener: () => void): () => void;
 }

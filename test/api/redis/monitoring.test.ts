@@ -1,7 +1,10 @@
 /** INFO, SLOWLOG, LATENCY, WAIT, and what the databases keep apart besides their keys. */
 import test from "ava";
 import { Redis } from "ioredis";
+import { keyToBytes } from "../../../lib/core/data/layout.ts";
+import { partitionOf } from "../../../lib/core/partitions/slots.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { ringReport, startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { connectLines } from "./resp-client.ts";
 import { compared } from "../../support/explained.ts";
@@ -93,6 +96,21 @@ test("WAIT returns once a peer has any number of writes, and WAITAOF counts only
   await until("all have met", () => nodes[0]!.kv.status().peers.filter(({ inSync }) => inSync === true).length === 2, all);
   t.deepEqual([await send("SET last 1"), await send("WAITAOF 0 1 0")], ["+OK", "[:0 :1]"]);
   t.truthy(durable.kv.get("last"));
+});
+
+test("on a ring, WAITAOF counts a key's holders with a disk, whichever other members run in memory", async (t) => {
+  const folders = [await temporaryFolder(t), await temporaryFolder(t)];
+  const nodes = await startRing(t, 3, (at) => (at < 2 ? { folder: folders[at] } : {}));
+  const { partitions } = await ringReport(nodes[0]!);
+  const isInMemory = (key: string): boolean =>
+    partitions[partitionOf(keyToBytes(key), partitions.length)]!.copies.some(({ node }) => node === nodes[2]!.name);
+  const keys = Array.from({ length: 100 }, (_, at) => `k${at}`);
+  const onDisks = keys.find((key) => !isInMemory(key))!;
+  for (const { port } of nodes) {
+    const send = await connectLines(t, port);
+    await send(`SET ${onDisks} 1`);
+    t.regex(await send("WAITAOF 0 1 0"), / :1]$/);
+  }
 });
 
 test("what valkey-cli sends for --memkeys works, and MEMORY USAGE counts a list's few large elements", async (t) => {

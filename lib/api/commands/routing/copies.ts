@@ -16,9 +16,10 @@ export function awaitCopies(
   sinceMs: number,
   peers: number,
   timeoutMs: number,
+  onDisk: boolean,
 ): number | Promise<number> {
   if (replication === undefined) return 0;
-  const count = replication.barrier(sinceMs, peers);
+  const count = replication.barrier(sinceMs, peers, onDisk);
   if (count() >= peers || signal?.aborted === true) return count();
   return new Promise((resolve) => {
     const finish = (): void => {
@@ -38,13 +39,13 @@ export function awaitCopies(
 /** Only nodes send this form. The key selects the holder. */
 export const WAIT_AT_HOLDER: Command = {
   name: "WAIT",
-  usage: "key nodes milliseconds age",
-  count: [4, 4],
+  usage: "key nodes milliseconds age [DISK]",
+  count: [4, 5],
   effect: "read",
   keys: ONE_KEY,
   about: "Waits for copies of the writes of the last `age` milliseconds",
-  run(store, [, peers, timeout, age]) {
+  run(store, [, peers, timeout, age, disk]) {
     const sinceMs = (store.replication?.now() ?? 0) - parseInteger(age!) - NETWORK_MS;
-    return awaitCopies(store, sinceMs, parseInteger(peers!), parseInteger(timeout!));
+    return awaitCopies(store, sinceMs, parseInteger(peers!), parseInteger(timeout!), disk !== undefined);
   },
 };
