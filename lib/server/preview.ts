@@ -7,7 +7,7 @@ import { isUp, LEAVE_FAILURE_MESSAGES, type MemberRow, type Members } from "./me
 import type { RingOperations } from "./ring/operations.ts";
 
 export interface PreviewDeps {
-  readonly members: Pick<Members, "list" | "find" | "whyStays" | "warnings">;
+  readonly members: Pick<Members, "list" | "find" | "whyStays" | "warnings" | "mayTakeOver">;
   readonly ring: RingOperations | undefined;
   readonly agreement: { view(): AgreementView } | undefined;
 }
@@ -28,9 +28,10 @@ export async function previewChange({ members, ring, agreement }: PreviewDeps, c
   const member = isOnlyInGroup ? absentMember(name!) : name === undefined ? rows[0]! : members.find(name);
   const others = rows.filter(({ id, addresses }) => id !== member.id || addresses[0] !== member.addresses[0]);
   const warnings = member.asked === true ? members.warnings() : [];
-  const preview = ring === undefined ? { ...previewFullCopies(kind, member, others), warnings } : await ring.previewRemoval(kind, member);
+  const mayTakeOver = (id: string): boolean => members.mayTakeOver(id, member);
+  const preview = (await ring?.previewRemoval(kind, member, mayTakeOver)) ?? { ...previewFullCopies(kind, member, others), warnings };
   const whyStays = members.whyStays(member);
-  const refusals = whyStays === undefined ? refusalsOf(kind, member, others) : [whyStays];
+  const refusals = whyStays === undefined ? refusalsOf(kind, member, others, mayTakeOver) : [whyStays];
   return withGroup(refusals.length > 0 ? { ...preview, refusals } : preview, group, { kind, name: member.name });
 }
 
@@ -38,11 +39,12 @@ function absentMember(name: string): MemberRow {
   return { id: "", name, addresses: [], state: "down", joined: false };
 }
 
-function refusalsOf(kind: Removal, member: MemberRow, others: readonly MemberRow[]): string[] {
+function refusalsOf(kind: Removal, member: MemberRow, others: readonly MemberRow[], mayTakeOver: (id: string) => boolean): string[] {
   const name = member.name === "" ? member.addresses[0] : member.name;
   if (kind === "forget") return isUp(member) ? [`${name} is up: use concord leave`] : [];
   if (!isUp(member)) return [`${name} is down: if it will not come back, use concord forget`];
-  return others.some(isUp) ? [] : [LEAVE_FAILURE_MESSAGES["no-member-up"]];
+  if (!others.some(isUp)) return [LEAVE_FAILURE_MESSAGES["no-member-up"]];
+  return others.some((row) => isUp(row) && mayTakeOver(row.id)) ? [] : [LEAVE_FAILURE_MESSAGES["only-memory"]];
 }
 
 /** Every node has all keys, so a node that leaves hands over only the writes that the others lack. */

@@ -152,18 +152,38 @@ test("a new node whose cluster has never answered calls no key missing, until on
   await until("an answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node, hub]);
 });
 
-test("a node that joins itself begins the cluster", async (t) => {
-  const port = await freePort();
-  const node = await startTimedNode(t, { port, join: [`http://127.0.0.1:${port}`, `http://localhost:${await freePort()}`] });
-  await until("its own answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node]);
-  t.is((await send(node.url, "GET", "/readyz")).status, 200);
-});
+for (const [mode, options, cause] of [
+  ["a primary", { primary: true, failoverMs: 300 }, /has never answered; check --join/],
+  ["a ring", RING, /no layout table yet/],
+] as const)
+  longTest(`with ${mode}, a new node whose cluster has never answered calls no key missing`, async (t) => {
+    const port = await freePort();
+    const node = await startTimedNode(t, { ...options, join: [`http://localhost:${port}`] });
+    const [missing, lock] = await Promise.all([send(node.url, "GET", "/v1/kv/lock"), node.command("SET lock me NX").catch(String)]);
+    t.is(missing.status, 503);
+    t.regex(missing.json.detail, cause);
+    t.not(lock, "OK");
+    t.is((await send(node.url, "GET", "/readyz")).status, 503);
+    const first = await startTimedNode(t, { ...options, port });
+    await until("an answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node, first]);
+  });
+
+for (const [mode, options] of Object.entries({ "a node": {}, "a node with a primary": { primary: true, failoverMs: 300 } }))
+  test(`${mode} that joins itself begins the cluster`, async (t) => {
+    const port = await freePort();
+    const node = await startTimedNode(t, { ...options, port, join: [`http://127.0.0.1:${port}`, `http://localhost:${await freePort()}`] });
+    await until("its own answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node]);
+    t.is((await send(node.url, "GET", "/readyz")).status, 200);
+  });
 
 for (const [mode, options] of Object.entries({ "a node": {}, "a ring's node": RING }))
   test(`${mode} with a disk does not leave its data to a member in memory`, async (t) => {
     const disk = await startSource(t, { ...options, folder: await temporaryFolder(t) });
     const memory = await startTestNode(t, { ...options, join: [disk.url] });
     await until("a full copy", () => memory.kv.status().keys === 3 && disk.kv.status().peers[0]?.status === "alive", [disk, memory]);
+    const refusalsFor = async ({ name }: TestNode, at: TestNode) => (await send(at.url, "GET", `/v1/preview?leave=${name}`)).json.refusals;
+    for (const at of [disk, memory]) t.regex(String(await refusalsFor(disk, at)), /only with members that run with --memory/);
+    t.deepEqual(await refusalsFor(memory, disk), []);
     const { status: code, json } = await send(disk.url, "POST", "/v1/members/leave");
     t.true(code >= 400);
     t.regex(json.detail, /only with members that run with --memory/);

@@ -27,18 +27,10 @@ export interface Filling {
   onTick(): void;
 }
 
-const NOT_JOINED = "this node is new, and the cluster that it is to join has never answered";
+export const NOT_JOINED = "this node is new, and the cluster that it is to join has never answered";
 
-/**
- * Call this before the node's first write. Undefined for a node that starts filled. `joins`: it was told that a cluster exists, so until a
- * member answers it cannot call a key missing.
- */
-export function createFilling(
-  replica: Replica,
-  storage: MarkStorage | undefined,
-  ringShare: Share | undefined,
-  joins = false,
-): Filling | undefined {
+/** Call this before the node's first write. Undefined for a node that starts filled. */
+export function createFilling(replica: Replica, storage: MarkStorage | undefined, ringShare: Share | undefined): Filling | undefined {
   let mark = storage?.mark;
   const share: Share = ringShare ?? new FullShare(replica, mark);
   if (!share.isEmpty && mark === undefined) return undefined;
@@ -59,8 +51,11 @@ export function createFilling(
     progress = share.progress();
     publish();
   };
+  // A ring's node has no table before that answer, and refuses requests for that reason.
   const current = (): Progress =>
-    joins && progress.kind === "unknown" && hasMetNobody(replica) ? { kind: "filling", why: NOT_JOINED } : progress;
+    ringShare === undefined && progress.kind === "unknown" && replica.members.awaitsFirstAnswer
+      ? { kind: "filling", why: NOT_JOINED }
+      : progress;
   publish();
   return {
     get state() {
@@ -74,11 +69,4 @@ export function createFilling(
     onEvent: update,
     onTick: () => update(),
   };
-}
-
-/** A node that joins itself begins the cluster. */
-function hasMetNobody({ membership, members }: Replica): boolean {
-  const peers = membership.peers();
-  const isSilent = peers.length > 0 && peers.every(({ isUp, wasMet, leadsToSelf }) => !isUp && !wasMet && !leadsToSelf);
-  return isSilent && members.contacts.memberIds.length <= 1;
 }

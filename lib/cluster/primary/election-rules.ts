@@ -25,6 +25,8 @@ export interface ElectionDeps {
   readonly stepEntriesMax: number;
   /** The highest claim of this node's earlier runs. */
   readonly stored: Pick<Remembered, "term" | "primary" | "members"> | undefined;
+  /** This node joins a cluster that has never answered. */
+  readonly awaitsFirstAnswer: () => boolean;
   readonly storeClaim: (term: number, primary: string) => Output[];
 }
 

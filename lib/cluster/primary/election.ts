@@ -97,7 +97,7 @@ export class Election {
     const emit = (...outputs: Output[]): void => {
       this.#outputs.push(...outputs);
     };
-    this.#withoutQuorum = new RulesWithoutQuorum({ copy, lastPrimary: this.lastPrimary, splits: this.splits, emit });
+    this.#withoutQuorum = new RulesWithoutQuorum({ ...deps, lastPrimary: this.lastPrimary, splits: this.splits, emit });
     if (deps.voters === undefined) return;
     this.voters = new Voters(self, deps.voters);
     this.strangers = new Strangers(copy.store.lineage, () => this.claim);

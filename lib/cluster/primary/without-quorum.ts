@@ -8,7 +8,7 @@ import type { LeaderState } from "./leader-state.ts";
 import { isAnyAwaited, type Reached } from "./peer.ts";
 import type { Splits } from "./splits.ts";
 
-interface Parts extends Pick<ElectionDeps, "copy"> {
+interface Parts extends Pick<ElectionDeps, "copy" | "awaitsFirstAnswer"> {
   readonly lastPrimary: LastPrimary;
   readonly splits: Splits;
   readonly emit: Emit;
@@ -35,7 +35,9 @@ export class RulesWithoutQuorum implements ElectionRules {
   }
 
   awaitsPeer(accepted: Claim, { peers, reached, nowMs }: View): boolean {
-    const { lastPrimary } = this.#parts;
+    const { lastPrimary, copy, awaitsFirstAnswer } = this.#parts;
+    // As the primary of an empty store, it would call the cluster's keys missing, and give its locks second owners.
+    if (copy.store.context.isEmpty && awaitsFirstAnswer()) return true;
     this.#report(lastPrimary.review(accepted, peers, reached, nowMs));
     return lastPrimary.awaited !== undefined || isAnyAwaited(peers, nowMs);
   }

@@ -1,7 +1,7 @@
 /** Runs a request on the primary, and holds its result back until the followers have all that it could have seen. */
 import { ConcordError } from "../errors.ts";
 import type { Primary } from "../interface/primary.ts";
-import type { MaybePromise } from "../interface/remote.ts";
+import type { Gate, MaybePromise } from "../interface/remote.ts";
 import { OverBudgetError } from "../interface/reply-budget.ts";
 import { isElsewhere } from "./spread.ts";
 
@@ -35,6 +35,16 @@ export function runConfirmed<T>(primary: Primary, isWrite: boolean, run: () => M
     return onError(error);
   }
   return result instanceof Promise ? result.then(onResult, onError) : onResult(result);
+}
+
+/**
+ * For a follower: resolves when a majority of the voters has all that its copy holds now. The primary and one follower are no majority of
+ * five. The primary's reply to any read proves it, unless the role has moved meanwhile; this then rejects.
+ */
+export async function confirmedByPrimary(gate: Pick<Gate, "claim" | "keyless">): Promise<void> {
+  const claim = gate.claim();
+  await gate.keyless().read([]);
+  if (gate.claim() !== claim) throw notPrimary();
 }
 
 export function notPrimary(): ConcordError {

@@ -1,4 +1,5 @@
 /** Finds the primary for each call. A call waits during a takeover, and goes to the next primary only if that is safe. */
+import { NOT_JOINED } from "../../cluster/maintenance/filling.ts";
 import { SLOW_FACTOR } from "../../cluster/primary/peer.ts";
 import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import type { Partition } from "../../core/data/placement.ts";
@@ -21,7 +22,7 @@ const TOO_SLOW = "the primary is busy with slow commands, and nothing was done: 
 
 export interface PrimaryServersDeps {
   readonly primary: Primary;
-  readonly replica: Pick<Replica, "membership">;
+  readonly replica: Pick<Replica, "membership" | "members">;
   readonly holder: Holder;
   readonly client: OnceClient;
   /** Requests have waited for a primary until now. */
@@ -92,7 +93,7 @@ export class PrimaryServers implements Servers {
     const refusal = refusalOf(primary);
     if (refusal !== undefined) throw new ConcordError("unavailable", refusal);
     const verdict = wait.verdict(primary.options.failoverMs + TAKEOVER_MS, this.#servedMs);
-    if (verdict === "no-primary") throw unavailable(primary, wait.failure);
+    if (verdict === "no-primary") throw unavailable(this.#deps, wait.failure);
     if (verdict === "slow-primary") throw new ConcordError("overloaded", TOO_SLOW);
     const pauseMs = wait.nextPauseMs();
     if (tried === primary.current) await this.#wakeups.pause(pauseMs);
@@ -163,11 +164,12 @@ export class PrimaryServers implements Servers {
   }
 }
 
-function unavailable(primary: Primary, failure: Error | undefined): ConcordError {
+function unavailable({ primary, replica }: PrimaryServersDeps, failure: Error | undefined): ConcordError {
   const { current } = primary;
   const { waitsFor } = primary.status();
   if (waitsFor !== undefined)
     return new ConcordError("unavailable", `this node waits for ${waitsFor}, the last primary; see concord status`);
+  if (current === undefined && replica.members.awaitsFirstAnswer) return new ConcordError("unavailable", `${NOT_JOINED}; check --join`);
   if (current === undefined) return new ConcordError("unavailable", "the cluster has no primary at present; see concord status");
   const why = failure?.message ?? "it is taking over";
   return new ConcordError("unavailable", `the primary, ${current.name} at ${current.address}, does not serve this node (${why})`);

@@ -176,3 +176,25 @@ longTest(
     t.notRegex(JSON.stringify(other.received), /discarded/);
   },
 );
+
+longTest("the MQTT bridge of a follower publishes a write only once a majority of the voters has it", async (t) => {
+  const { url } = await openBroker(t);
+  const other = await externalStore(t, url);
+  // The member that does not vote is no majority with the primary, like one follower among five voters.
+  const { nodes, isolate, heal } = await startVoters(t, 4, (at) => ({ failoverMs: 30_000, ...(at === 3 && { mqtt: url }) }));
+  const [primary, ...followers] = nodes;
+  const bridge = followers.find(({ name }) => name === "node4")!;
+  await primary.command("SET job first");
+  await other.receives("job", "first");
+
+  isolate(...followers.filter((node) => node !== bridge));
+  const written = primary.command("SET job second");
+  await until("the bridge has the write", () => String(bridge.kv.get("job")?.value) === "second");
+  await until("it has taken up the key", async () => (await send(bridge.url, "GET", "/status")).json.mqtt.waiting === 0);
+  await other.publish(entry("marker", { value: "later", clock: { n1: 1 } }));
+  await other.receives("marker", "later");
+  t.notRegex(JSON.stringify(other.received), /second/);
+  heal();
+  t.is(await written, "OK");
+  await other.receives("job", "second");
+});

@@ -29,7 +29,7 @@ export interface BridgeDeps {
   readonly waiting: PendingKeys;
   /** Whether the connections are up. The broker may deliver queued messages before they are. */
   readonly canPublish: () => boolean;
-  /** On a primary, resolves when a follower has all that can be read here now. Rejects if the node is deposed first. */
+  /** Resolves when the next primary is sure to have all that can be read here now. Rejects if the role moves first. */
   readonly confirmed?: (() => Promise<void> | undefined) | undefined;
   /** Resolves when the broker acknowledges the message. Rejects if the connection breaks first. */
   publish(text: string): Promise<void>;
@@ -278,7 +278,10 @@ export class Bridge {
   /** Rejects when the connection breaks. */
   async #publishBatch(keys: readonly string[]): Promise<void> {
     const sizes = new Map<string, number>();
-    const results = await Promise.allSettled(keys.map((key) => this.#publish(key, sizes)));
+    // All values are read before the first wait, so one confirmation covers them.
+    let confirmed: Promise<void> | undefined;
+    const confirm = () => (confirmed ??= this.#deps.confirmed?.());
+    const results = await Promise.allSettled(keys.map((key) => this.#publish(key, sizes, confirm)));
     results.forEach(({ status }, i) => status === "rejected" && this.#noteChange(keys[i]!));
     const failed = results.find((result) => result.status === "rejected");
     if (failed === undefined) return;
@@ -289,7 +292,7 @@ export class Bridge {
   }
 
   /** `sizes` tracks the messages in flight, by key. */
-  async #publish(key: string, sizes: Map<string, number>): Promise<void> {
+  async #publish(key: string, sizes: Map<string, number>, confirm: () => Promise<void> | undefined): Promise<void> {
     const local = this.#localKey(key);
     if (local?.isTooLarge === true)
       return this.#reject(`${JSON.stringify(key)} is not published: the collection is over twice --max-value`);
@@ -302,7 +305,7 @@ export class Bridge {
     if (!this.#limit.allows(bytes)) return;
     if (writtenNs > this.#latestNs) this.#latestNs = writtenNs;
     // External stores must not see a write that the next primary may lack.
-    const confirmed = this.#deps.confirmed?.();
+    const confirmed = confirm();
     if (confirmed !== undefined) await confirmed;
     sizes.set(key, bytes);
     await this.#deps.publish(message);
