@@ -8,7 +8,7 @@ export const PRIMARY_ARGS = {
     type: "string",
     valueHint: "[NAME]",
     description:
-      "Has one node decide all requests, so that the cluster behaves as one server. NAME is the master's name for Redis Sentinel clients, mymaster if it is left out.",
+      "Has one node decide all requests, so that the cluster behaves as one server. NAME is the master's name for Redis Sentinel clients, mymaster if it is left out. The data folder keeps the flag, and --primary=false drops it.",
   },
   voters: {
     type: "string",
@@ -39,7 +39,7 @@ export function readPrimary(
   if (primary !== "" && !OFF.test(primary)) return { ...settings, primary: ON.test(primary) ? true : readId("primary", primary) };
   if (voters !== undefined && voters.length > 0) return { ...settings, primary: primary === "" };
   if (settings.failoverMs !== undefined) throw usageFailure("--failover requires --primary or --voters");
-  return voters === undefined ? {} : { voters };
+  return { ...(voters && { voters }), ...(primary !== "" && { primary: false }) };
 }
 
 function readVoters(text: string | undefined, allNodes: readonly string[] | undefined): readonly string[] | undefined {
@@ -51,10 +51,10 @@ function readVoters(text: string | undefined, allNodes: readonly string[] | unde
 }
 
 /** The flags that give a node these settings. */
-export function primaryFlags({ primary = false, voters, failoverMs }: PrimarySettings): string[] {
+export function primaryFlags({ primary, voters, failoverMs }: PrimarySettings): string[] {
   const isImplied = primary === true && voters !== undefined && voters.length > 0;
   return [
-    ...(primary === false || isImplied ? [] : [primary === true ? "--primary" : `--primary=${primary}`]),
+    ...(primary === undefined || isImplied ? [] : [primary === true ? "--primary" : `--primary=${primary}`]),
     ...(voters === undefined ? [] : [`--voters=${voters.join(",") || "none"}`]),
     ...(failoverMs === undefined ? [] : [`--failover=${failoverMs / 1_000}`]),
   ];

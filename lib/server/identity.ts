@@ -5,7 +5,7 @@ import { formatIncarnation, newIncarnation } from "../core/data/dot.ts";
 import type { Log, Random } from "../core/ports.ts";
 import { readNodeId, writeNodeId } from "../storage/node-id.ts";
 import { readMembersFile, writeMembersFile } from "./members-file.ts";
-import type { NodeOptions } from "./options.ts";
+import { primarySettingsOf, type NodeOptions } from "./options.ts";
 import type { NodePart } from "./parts.ts";
 
 const NAMELESS_SPOKE =
@@ -24,9 +24,16 @@ export async function openNodeId({ folder, name, join = [] }: NodeOptions, mayBe
   return id;
 }
 
-/** Saves the node id and the member list for the next start. */
-export function keepIdentity({ folder, name }: NodeOptions, { members, membership }: Replica, log: Log): NodePart {
-  const saveMembers = (): void => (folder === undefined ? undefined : writeMembersFile(folder, { ...members.remembered, name }, log));
+/** Saves the node id, the member list and `--primary` for the next start. */
+export function keepIdentity(options: NodeOptions, { members, membership, primary }: Replica, log: Log): NodePart {
+  const { folder, name } = options;
+  // Voters have their own record.
+  const primaryName = primary?.voterExtras === undefined ? primarySettingsOf(options)?.name : undefined;
+  const saveMembers = (): void => {
+    if (folder !== undefined) writeMembersFile(folder, { ...members.remembered, name, primaryName }, log);
+  };
+  const saved = folder === undefined ? undefined : readMembersFile(folder);
+  if (saved !== undefined && saved.primaryName !== primaryName) saveMembers();
   let isWarned = false;
   return {
     onEvent(event) {

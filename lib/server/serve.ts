@@ -23,6 +23,7 @@ import { assemble } from "./assemble.ts";
 import { openNodeId } from "./identity.ts";
 import { listen, type Listeners } from "./listeners.ts";
 import { revokeMayDelete } from "./maintenance/may-stop.ts";
+import { readMembersFile } from "./members-file.ts";
 import { loadModes, openData } from "./modes.ts";
 import { openNodeTime } from "./node-time.ts";
 import { baseUrl, checkOptions, isLog, type NodeOptions, type ServeOptions } from "./options.ts";
@@ -99,8 +100,9 @@ export async function startOn(
       { storage, disk, log, storeOptions: { ...storeOptions, ...(await voters?.storeOptions(storage)) } },
       options,
     );
-    const primary = options.primary || voters !== undefined;
-    if (server.sentinelPort !== undefined) checkSentinelPort(primary !== false, data.ring !== undefined);
+    const remembered = folder === undefined ? undefined : readMembersFile(folder)?.primaryName;
+    const primary = voters === undefined ? (options.primary ?? remembered) : options.primary || true;
+    if (server.sentinelPort !== undefined) checkSentinelPort(Boolean(primary), data.ring !== undefined);
     const id = await openNodeId(options, !primary && data.ring === undefined, random, log);
     const settled = { ...options, primary };
     const modes = await loadModes(data, settled);

@@ -1,4 +1,4 @@
-/** Names the mode of a local cluster. It comes from a node's status, because a folder keeps its voters or its ring without the flag. */
+/** Names the mode of a local cluster. It comes from a node's status, because a folder keeps it without the flag. */
 import type { NodeReport } from "../../../lib/client/sdk/client.ts";
 import { hadPrimary, START_AFRESH } from "./earlier-run.ts";
 import { hasFlag, type NodePlan } from "./plan.ts";
