@@ -178,11 +178,21 @@ for (const [mode, options] of Object.entries(MODES)) {
   });
 }
 
-test("the deletion of a prefix covers the keys that a node has missed", async (t) => {
-  const { first, second, lagging } = await startLagging(t);
-  for (const key of ["s/1", "s/2"]) await put(first, key, 1);
-  t.like((await send(lagging.url, "DELETE", "/v1/kv?prefix=s/&w=2")).json, { deleted: 2 });
-  t.is((await read(second, "s/1")).status, 404);
+for (const [mode, options] of Object.entries(MODES)) {
+  test(`with ${mode}, the deletion of a prefix covers the keys that a node has missed`, async (t) => {
+    const { first, second, lagging } = await startLagging(t, options);
+    const keys = Array.from({ length: 8 }, (_, at) => `s/${at}`);
+    for (const key of keys) await put(first, key, 1);
+    t.like((await send(lagging.url, "DELETE", "/v1/kv?prefix=s/&w=2")).json, { deleted: keys.length });
+    for (const key of keys) t.is((await read(second, key)).status, 404);
+  });
+}
+
+test("on a ring, the deletion of a prefix fails if too few holders list their keys", async (t) => {
+  const { first, second, lagging } = await startLagging(t, MODES["a ring"]);
+  await put(first, "s/1", 1);
+  for (const { proxy } of [first, second]) proxy.begin({ kind: "refuse" });
+  t.regex((await send(lagging.url, "DELETE", "/v1/kv?prefix=s/&w=2")).text, /could not list the keys of 2 nodes/);
 });
 
 test("a pipelined write does not overtake a deletion that reads first", async (t) => {

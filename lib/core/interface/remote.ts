@@ -173,6 +173,8 @@ export interface KeyRouter<Operation = KeyOperation> {
    * cover other keys later: return a new one when partitions move.
    */
   sources(prefix: string): readonly Source<Operation>[];
+  /** A source that lists the keys of `copies` copies of each key. If fewer answer, it lists what they have, and calls `onTooFew`. */
+  quorumList?(prefix: string, copies: number, onTooFew: () => void): Source<Operation>;
   /** Whether this router has a source for every key with this prefix. The local store and later routers are then not asked. */
   covers?(prefix: string): boolean;
   /**

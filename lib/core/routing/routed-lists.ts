@@ -40,8 +40,13 @@ export function unlessUnavailable<T>(source: Source, result: MaybePromise<T>, em
 }
 
 /** One page of keys, or of conflicts. */
-export function listAll(sources: Sources, options: RemoteRangeOptions, list: List): MaybePromise<RemoteListing> {
-  const covering = sources.covering(options.prefix ?? "");
+export function listAll(
+  sources: Sources,
+  options: RemoteRangeOptions,
+  list: List,
+  more: readonly Source[] = [],
+): MaybePromise<RemoteListing> {
+  const covering = [...sources.covering(options.prefix ?? ""), ...more];
   if (covering.length === 1 && covering[0] === sources.local) return list(sources.local);
   const pageOf = async (source: Source): Promise<RemoteListing> => {
     const listed = list(source);
@@ -58,10 +63,12 @@ export function listAll(sources: Sources, options: RemoteRangeOptions, list: Lis
 export interface PagerOptions extends KvListOptions {
   /** Reads a source that has revisions at one revision. That fails if the source discards the revision meanwhile, as a full etcd does. */
   readonly atOneRevision?: boolean;
+  /** Also lists these, whose keys may overlap with the others'. */
+  readonly more?: readonly Source[];
 }
 
 /** Keeps what a source has sent beyond the page, instead of fetching it again. */
-export function createPager(sources: Sources, { atOneRevision = false, ...options }: PagerOptions): Pager {
+export function createPager(sources: Sources, { atOneRevision = false, more, ...options }: PagerOptions): Pager {
   let request: RemoteRangeOptions = options;
   let fetched = new Map<Source, KvListing>();
   return () => {
@@ -78,7 +85,7 @@ export function createPager(sources: Sources, { atOneRevision = false, ...option
         return page;
       });
     };
-    return andThen(listAll(sources, request, list), (page) => {
+    return andThen(listAll(sources, request, list, more), (page) => {
       const revision = atOneRevision ? (request.revision ?? page.revision) : undefined;
       if (page.cursor !== undefined) request = { ...options, after: page.cursor, revision };
       return page;

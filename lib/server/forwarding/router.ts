@@ -6,7 +6,7 @@ import type { KeyRouter, KeyWatcher, Source } from "../../core/interface/remote.
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { allPartitions, slotOf } from "../../core/partitions/slots.ts";
 import type { RingServers } from "./ring-servers.ts";
-import { sourceOf } from "./sources.ts";
+import { listCopies, sourceOf } from "./sources.ts";
 import { RingWatch } from "./watch.ts";
 
 /** A key's first braces with something between them. All keys that start with such a prefix have its slot. */
@@ -47,6 +47,11 @@ export class RingRouter implements KeyRouter {
       this.#listed.set(name, earlier.get(name) ?? this.#sourceOf(partitions));
     }
     return [...this.#listed.values()];
+  }
+
+  quorumList(prefix: string, copies: number, onTooFew: () => void): Source {
+    const scope = { partitions: this.#partitionsOf(prefix), total: this.#stores.partitions };
+    return { ...this.#sourceOf(scope.partitions), list: (options) => listCopies(this.#servers, scope, options, { copies, onTooFew }) };
   }
 
   /** The local store lists all partitions that it serves, also those for which another holder is preferred. */

@@ -4,6 +4,8 @@ import type { Partition } from "../../core/data/placement.ts";
 import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
 import type { Source, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import { mergePages } from "../../core/routing/merged-pages.ts";
+import { isElsewhere } from "../../core/routing/spread.ts";
+import { DeliveryError } from "../../net/transport/once.ts";
 import type { ForwardedWriteOptions, Scope } from "./calls.ts";
 import type { Server, Servers } from "./servers.ts";
 import { mapListing, mapReceipt, mapSnapshot, mapWhy, receivedValue } from "./values.ts";
@@ -57,4 +59,33 @@ export function sourceOf(servers: Servers, scope: Scope, kind: "ring" | "primary
       return { count: counts.reduce((sum, { count }) => sum + count, 0), next: counts[0]!.next };
     },
   };
+}
+
+interface Quorum {
+  readonly copies: number;
+  readonly onTooFew: () => void;
+}
+
+/** One page of the keys that any of `copies` holders of each partition has. If a holder fails, the page is asked of the next. */
+export async function listCopies(servers: Servers, scope: Scope, options: RemoteRangeOptions, quorum: Quorum): Promise<RemoteListing> {
+  const failed = new Set<Server>();
+  const ask = async (server: Server, partitions: readonly Partition[]): Promise<RemoteListing | undefined> => {
+    try {
+      return mapListing(await server.run({ method: "list", scope: { ...scope, partitions }, options }), receivedValue);
+    } catch (error) {
+      if (!isElsewhere(error) && !(error instanceof DeliveryError)) throw error;
+      failed.add(server);
+      return undefined;
+    }
+  };
+  for (;;) {
+    const asked = new Map<Server, Partition[]>();
+    for (const partition of scope.partitions) {
+      const holders = servers.allOf(partition).filter((server) => !failed.has(server));
+      if (holders.length < quorum.copies) quorum.onTooFew();
+      for (const server of holders.slice(0, quorum.copies)) asked.getOrInsert(server, []).push(partition);
+    }
+    const pages = await Promise.all(Array.from(asked, ([server, partitions]) => ask(server, partitions)));
+    if (pages.every((page) => page !== undefined)) return mergePages(pages, options);
+  }
 }

@@ -56,13 +56,17 @@ export function createRemoveMany({ keyspace, commands, stopping }: OperationDeps
       let deleted = 0;
       const bulk = new BulkWrite();
       // This node may lack keys that a quorum holds.
-      const isCaughtUp =
+      let isCaughtUp =
         w === 1 ||
         keyspace.isOneServer ||
         !keyspace.sources.covering(prefix).includes(keyspace.sources.local) ||
         (await keyspace.kv.catchUp(w));
+      const onTooFew = (): void => {
+        isCaughtUp = false;
+      };
       const nextPage = keyspace.pager({
         prefix,
+        more: w === 1 ? [] : keyspace.sources.routersFor(prefix).flatMap((router) => router.quorumList?.(prefix, w, onTooFew) ?? []),
         limit: STEP_KEYS,
         bytesMax: PAGE_BYTES,
         omitsMembers: true,
