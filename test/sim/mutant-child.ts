@@ -9,6 +9,7 @@ import { ZERO_LAWS } from "../cluster/expiry/zero-laws.ts";
 import { CONFLICT_LAWS } from "../cluster/kv/conflict-laws.ts";
 import { TOKEN_LAWS } from "../cluster/kv/token-laws.ts";
 import { play } from "../cluster/primary/scenario.ts";
+import { LOSS_LAWS } from "../cluster/replica/loss-laws.ts";
 import { LAWS } from "../core/collections/schedule-laws.ts";
 import { foundPlan } from "./mutant-seeds.ts";
 import type { Mutant } from "./mutant-table.ts";
@@ -33,6 +34,7 @@ const NAMED_LAWS = {
   terms: TERM_LAWS,
   zeros: ZERO_LAWS,
   tokens: TOKEN_LAWS,
+  losses: LOSS_LAWS,
 };
 
 // A crash ends the search, but does not count as catching the bug (mutant-verdict.ts).

@@ -3,6 +3,27 @@ import type { Mutant } from "./mutants-of-repair.ts";
 
 export const DAMAGE_MUTANTS: readonly Mutant[] = [
   {
+    name: "losses: a new node calls a key missing that its peer has lost",
+    file: "lib/cluster/repair/finish.ts",
+    find: "onLostByPeer(key, mark, isFirstCopy)",
+    replace: "onLostByPeer(key, mark, isFirstCopy && false)",
+    laws: "losses",
+  },
+  {
+    name: "losses: a peer's lost copy of a value counts as a deletion of its original",
+    file: "lib/core/store/store.ts",
+    find: "this.quarantine.isInDoubt(key)",
+    replace: "this.quarantine.isQuarantined(key)",
+    laws: "losses",
+  },
+  {
+    name: "losses: an entry without room discards its latest values",
+    file: "lib/core/store/capacity.ts",
+    find: "merged.toSorted(byTime).reverse()",
+    replace: "merged.toSorted(byTime)",
+    laws: "losses",
+  },
+  {
     name: "the context keeps the dots that a damaged disk has lost",
     file: "lib/core/store/quarantine.ts",
     find: "for (const { dot } of lost) if (this.#context.remove(dot)) changed.add(dot.incarnation);",

@@ -13,7 +13,7 @@ export interface Mutant {
   /** The bug shows only with a primary, or only with voters. */
   readonly primary?: boolean | "voters";
   /** The bug is sought with the laws of test/core/collections/schedule-laws.ts, or with the named ones (mutant-child.ts). */
-  readonly laws?: boolean | "delivery" | "conflicts" | "expiry" | "terms" | "zeros" | "tokens";
+  readonly laws?: boolean | "delivery" | "conflicts" | "expiry" | "terms" | "zeros" | "tokens" | "losses";
   /** The bug is sought with this scenario of test/cluster/primary/ instead. */
   readonly scenario?: string;
   /** The bug is sought with this plan of found/ instead. A seed then varies only what the plan leaves open, such as the delays. */

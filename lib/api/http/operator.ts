@@ -55,6 +55,7 @@ export function createPrimaryRoute(primary: PrimaryAdmin | undefined): Handler {
 export function statusJson(c: HttpContext, status: object): Response {
   if (c.get("mayNotSeeKeys") !== true) return json(c, status);
   const withoutKeys = (name: string, value: unknown): unknown => {
+    // A node of 0.13.0 reports `oversizedKey`.
     if (name === "waitingKeys" || name === "oversizedKey") return Array.isArray(value) ? [] : undefined;
     return typeof value === "string" ? value.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : value;
   };

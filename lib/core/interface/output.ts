@@ -78,10 +78,8 @@ export interface RepairReceipt {
   readonly dropped: number;
   /** The number of values kept although the peer has seen them and does not hold them, because it could not prove their deletion. */
   readonly kept: number;
-  /** The number of entries that this node lacks because it had no room for them. Concurrent values that fit on no node do not count. */
+  /** The number of entries that this node lacks because it had no room for them. */
   readonly refused: number;
-  /** A key whose concurrent values fit on no node. It keeps the repair from completing. */
-  readonly oversizedKey?: string;
   /** Frame bytes received and sent, without HTTP overhead. `entryBytesIn` is the part of `bytesIn` taken by entries. */
   readonly bytesIn: number;
   readonly bytesOut: number;
@@ -164,6 +162,7 @@ export type ReplicaEvent =
   /** Another node uses this node's id, so this node has switched to a new id. */
   | { readonly kind: "id-renewed"; readonly peer: string; readonly id: string }
   | { readonly kind: "sibling-created"; readonly key: EntryKey }
+  | { readonly kind: "values-discarded"; readonly key: EntryKey; readonly count: number; readonly writers: readonly string[] }
   | { readonly kind: "swept"; readonly siblings: number }
   /** A stored record is unreadable, which triggers a scrub. */
   | { readonly kind: "damage-found"; readonly key: StorageKey }

@@ -17,7 +17,6 @@ import { PeerFault } from "../wire/fault.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { WireEntry } from "../wire/message.ts";
 import type { RemovalGuard, RotationGuard } from "./guards.ts";
-import { checkMergeCapacity } from "./capacity.ts";
 
 /** The part of the store that validation needs. */
 export interface ClaimStore {
@@ -49,7 +48,6 @@ export function checkEntry(
   store: ClaimStore,
   why: "told" | "asked",
 ): Siblings {
-  checkMergeCapacity(merged);
   checkIncarnations(entry, theirs, store.context);
   checkSameContents(before, theirs);
   if (store.incarnation !== undefined && hasUnissuedDot(entry, theirs, store.incarnation, store.counter)) {

@@ -1,8 +1,7 @@
 /** Counts conflicts, for doctor, the page and the metric. */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
+import { OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { NodeStatus } from "../../core/interface/kv.ts";
 import type { Source } from "../../core/interface/remote.ts";
 
 const COUNTED_MAX = 1_000;
@@ -56,15 +55,4 @@ async function countUnresolved(keys: Keys): Promise<{ readonly count: ConflictCo
     } while (after !== undefined && hidden.length < COUNTED_MAX);
   }
   return { count: { keys: hidden.length, hidden: hidden.reduce((sum, one) => sum + one, 0) }, pages };
-}
-
-/** A receipt outlasts its cause if a push has brought the nodes in sync. */
-export function attentionOfOversized({ repairs, peers }: Pick<NodeStatus, "repairs" | "peers">): string[] {
-  const differs = (peer: string) => peers.some((one) => (one.formerAddress ?? one.address) === peer && one.inSync !== true);
-  const keys = new Set(repairs.flatMap(({ peer, oversizedKey }) => (oversizedKey !== undefined && differs(peer) ? oversizedKey : [])));
-  return Array.from(keys, splitDatabase).map(
-    ({ database, key }) =>
-      `The concurrent values of the key ${JSON.stringify(key)}${database === 0 ? "" : ` in database ${database}`} are too large to merge. ` +
-      "Until you overwrite or delete it on this node, repairs do not complete, and keys that were deleted elsewhere may stay here.",
-  );
 }

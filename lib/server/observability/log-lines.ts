@@ -64,6 +64,11 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
       return info("All peers are up");
     case "sibling-created":
       return debug("concurrent writes to one key: both values are kept until the next write to it");
+    case "values-discarded":
+      return warn(
+        `the concurrent values of ${printableKey(event.key)} are too large to keep together: discarded ${counted(event.count, "hidden value", "hidden values")} ` +
+          `from ${event.writers.join(", ")}. Write such a key at one node, or split it`,
+      );
     case "swept":
       return debug(`${event.siblings} expired values removed`);
     case "scrub-failed":

@@ -176,8 +176,6 @@ function progressOf({ status, address, isFull, refusedBytes }: ClusterNode, node
     const left = leftMs === undefined ? "" : `, about ${duration(Math.max(leftMs, 1_000))} left`;
     return `A repair is running: ${count(entriesIn)}${of} entries received, ${size(bytesIn)}${left}.`;
   }
-  if (nodes.some((node) => attentionIn(node.status).some(({ code }) => code === "oversized-key")))
-    return "No repair will complete until the key whose values are too large is overwritten.";
   if (status?.stalledRepairs !== undefined) return "Its repairs are stalled. See the node's log for the reason.";
   if (attentionIn(status).some(({ code }) => code === "no-exchange"))
     return "It exchanges no data with some nodes, so no repair will help.";

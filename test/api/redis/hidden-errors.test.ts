@@ -183,18 +183,14 @@ longTest("keys of two slots on a ring, and a list without room at one place, are
   t.like(await countsAt(node), { "cross-slot": 1, "list-position": refused });
 });
 
-longTest("doctor names a key whose concurrent values are too large to merge, until it is overwritten", async (t) => {
+longTest("nodes converge on concurrent values that are too large to keep together, and the log names the key", async (t) => {
   const valueBytesMax = 8 * 1024 * 1024;
   const open = (port: number) => openProxy(t, port, { fault: { kind: "refuse requests", matching: /^/ } });
   const nodes = await startProxiedCluster(t, 2, open, () => ({ valueBytesMax, timeoutMs: 20_000 }));
   const clients = await Promise.all(nodes.map(({ port }) => connectLines(t, port)));
-  for (const [at, send] of clients.entries())
-    await repliesTo(send, `SELECT 2; SET film ${String.fromCharCode(97 + at).repeat(valueBytesMax)}`);
+  for (const [at, send] of clients.entries()) await send(`SET film ${String.fromCharCode(97 + at).repeat(valueBytesMax)}`);
   for (const { proxy } of nodes) proxy.end();
-  const naming = async () => (await findingsAt(nodes[0]!)).filter(({ text }) => text.includes('the key "film" in database 2'));
-  await until("doctor names the key", async () => (await naming()).length > 0, nodes);
-  t.regex((await naming())[0]!.text, /too large to merge\. Until you overwrite or delete it on this node/);
-  await clients[0]!("SET film short");
   await until("the nodes agree", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash(), nodes);
-  await until("the finding has gone", async () => (await naming()).length === 0, nodes);
+  t.is(await clients[0]!("GETRANGE film 0 1"), "$bb");
+  t.regex(nodes.flatMap(({ lines }) => lines).join("\n"), /values of "film" are too large .* discarded 1 hidden value from node1/);
 });

@@ -256,12 +256,11 @@ test("many drops are applied in slices while writes continue", async (t) => {
 
 test("a rejected entry does not block later ones, and the session ends as `differs`", async (t) => {
   const [a, b] = await createPair();
-  const large = { contentType: "text/plain", value: Buffer.alloc(7 * 1024 * 1024), expiresAtMs: 0 };
-  for (const store of [a, b]) store.put("big", large, NOW);
+  b.put("big", { contentType: "text/plain", value: Buffer.alloc(13 * 1024 * 1024), expiresAtMs: 0 }, NOW);
   b.put("later", json("1"), NOW);
   const pull = new Pull(a, "delta", PULL_OPTIONS, true);
   t.is(run(pull, b), "differs");
-  t.regex(pull.refused?.message ?? "", /14680064 bytes/);
+  t.regex(pull.refused?.message ?? "", /12582912 bytes/);
   t.deepEqual(textsOf(a, "later"), ["1"]);
   t.false(...related(a.context, "covers", b.context));
 });

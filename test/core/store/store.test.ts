@@ -274,15 +274,26 @@ test("a merge with nothing new reports no change and writes nothing", async (t) 
   t.deepEqual(b.store.takeChanges(), []);
 });
 
-test("limits: a merge that would make a key too large for a frame or record is rejected and changes nothing", async (t) => {
+test("limits: a merge that would make a key too large for a frame or record deletes the earlier value", async (t) => {
   const large = { contentType: "text/plain", value: Buffer.alloc(7 * 1024 * 1024), expiresAtMs: 0 };
   const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
-  for (const store of [a, b]) store.put("k", large, NOW);
+  const [earlier, later] = [b.put("k", large, NOW).dot, a.put("k", large, NOW + 1).dot];
+  a.merge(b.wireEntry("k", []), b.context, NOW);
+  t.deepEqual(a.unsent[0]?.gone[0], earlier);
+  b.merge(a.wireEntry("k", a.unsent[0]!.gone), a.context, NOW);
+  t.deepEqual(
+    [...a.read("k"), ...b.read("k")].map(({ dot }) => dot),
+    [later, later],
+  );
+  t.deepEqual([b.unsent, a.context.equals(b.context)], [[], true]);
+});
+
+test("limits: an entry that is too large by itself is rejected and changes nothing", async (t) => {
+  const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
+  b.put("k", { contentType: "text/plain", value: Buffer.alloc(13 * 1024 * 1024), expiresAtMs: 0 }, NOW);
   const before = stateOf(a);
-  t.throws(() => a.merge(b.wireEntry("k", []), b.context, NOW), { code: "overloaded", message: /14680064 bytes; the limit is 12582912/ });
+  t.throws(() => a.merge(b.wireEntry("k", []), b.context, NOW), { code: "overloaded", message: /12582912 bytes/ });
   t.deepEqual(stateOf(a), before);
-  b.put("k", json("small"), NOW);
-  t.is(a.merge(b.wireEntry("k", []), b.context, NOW).after.length, 2);
 });
 
 test("limits: writes with stale tokens are rejected once a key has too many siblings or bytes", async (t) => {
