@@ -141,7 +141,7 @@ async function writeAtEach(t: ExecutionContext, ports: readonly number[], key: s
 }
 
 for (const [flag, mode, laterMode, note] of [
-  ["--primary", "primary", "default", /had a primary.*add --primary/],
+  ["--primary", "primary", "primary", /keeps --primary .* --data=DIR/],
   ["--voters", "voters", "voters", /keeps --voters .* --data=DIR/],
   ["--copies=1", "ring", "ring", /keeps --copies .* --data=DIR/],
 ] as const)
