@@ -7,15 +7,18 @@
 import type { Node } from "../cluster/node/node.ts";
 import type { Peer } from "../cluster/replica/replica.ts";
 import { ConcordError } from "../core/errors.ts";
+import type { NodeOptions } from "./options.ts";
 import type { NodePart } from "./parts.ts";
 
 /** `gate` opens when clients are first answered. */
-export function guardMode(node: Node, gate: { readonly isOpen: boolean }): NodePart {
+export function guardMode(node: Node, gate: { readonly isOpen: boolean }, { primary, voters }: NodeOptions): NodePart {
   const { replica } = node;
   const met = new WeakSet<Peer>();
+  const isTurnedOff = (flag: string): boolean =>
+    flag === "--voters" ? voters !== undefined : flag.startsWith("--primary") && primary === false;
   const check = ({ name, listed, modeFlag }: Peer): void => {
     const isNew = !replica.fillState.isFilled && (!gate.isOpen || replica.store.context.isEmpty);
-    if (isNew && listed && modeFlag !== undefined)
+    if (isNew && listed && modeFlag !== undefined && !isTurnedOff(modeFlag))
       throw new ConcordError("invalid", `${name} runs with ${modeFlag}, and this new node does not: start it with the flags of ${name}`);
   };
   return {

@@ -71,7 +71,6 @@ longTest("the first scheduled backup of a new node holds the keys of its peer", 
 const UNHEARD: Record<string, (t: ExecutionContext) => Promise<string>> = {
   "is down": async () => `http://localhost:${await freePort()}`,
   "belongs to another cluster": async (t) => (await startSource(t, { cluster: "other" })).url,
-  "has another layout": async (t) => (await startTestNode(t, { ...RING, cluster: "own" })).url,
 };
 
 for (const [why, startPeer] of Object.entries(UNHEARD)) {

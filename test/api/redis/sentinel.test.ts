@@ -196,7 +196,7 @@ test("a crash of the primary gives Sentinel's events, with addresses that a remo
 });
 
 test.serial("no client can publish an event: directly, in a transaction, in a script, in the console, or through a peer", async (t) => {
-  const [node, plain] = await startCluster(t, 2, (at) => (at === 0 ? PRIMARY : {}));
+  const [node, plain] = await startCluster(t, 2, (at) => (at === 0 ? PRIMARY : { primary: false }));
   const received: string[] = [];
   const subscriber = connectIoredis(t, { port: node!.port, host: "127.0.0.1" });
   await subscriber.on("message", (_, message: string) => received.push(message)).subscribe("+switch-master", "news");
