@@ -3,8 +3,8 @@ import { SEEN_RANGES_MAX } from "../core/wire/extras.ts";
 import { PEER_TIMEOUT_MS } from "../core/wire/slow-links.ts";
 import type { ReplicaOptions } from "./replica/replica.ts";
 
-/** Enough for a document or an image. Far below the limit per key, so that a few siblings always fit. */
-export const VALUE_BYTES_MAX = 1024 * 1024;
+/** Three concurrent values of this size fit into one entry (core/store/capacity.ts), and one into a gRPC client's default limit. */
+export const VALUE_BYTES_MAX = 4000 * 1024;
 
 export type ReplicaDefaults = Omit<ReplicaOptions, "name" | "address" | "peers">;
 

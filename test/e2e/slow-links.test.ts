@@ -2,7 +2,6 @@
 import { randomBytes } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import test, { type ExecutionContext } from "ava";
-import { VALUE_BYTES_MAX } from "../../lib/cluster/config.ts";
 import { compared } from "../support/explained.ts";
 import { putAll } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
@@ -19,10 +18,12 @@ const LONG_WAIT = { withinMs: 300_000 };
 const ORDERS = Array.from({ length: 3_000 }, (_, at) => order(at));
 const ORDER_BYTES = JSON.stringify(ORDERS).length;
 
+const LARGE_BYTES = 1024 * 1024;
+
 /** It cannot be compressed. */
-async function putLargest({ url }: NodeProcess): Promise<void> {
+async function putLarge({ url }: NodeProcess): Promise<void> {
   const headers = { "content-type": "application/octet-stream" };
-  const response = await fetch(`${url}/v1/kv/large`, { method: "PUT", headers, body: randomBytes(VALUE_BYTES_MAX) });
+  const response = await fetch(`${url}/v1/kv/large`, { method: "PUT", headers, body: randomBytes(LARGE_BYTES) });
   if (!response.ok) throw new Error(await response.text());
 }
 
@@ -45,20 +46,20 @@ function testBothWays(title: string, run: (t: ExecutionContext, from: "hub" | "s
 testBothWays("the largest value is pushed over a link that stalls", async (t, from) => {
   const { nodes, source, target, link } = await pair(t, from);
   link.open(STALLING);
-  await putLargest(source);
+  await putLarge(source);
   await holds(target, 1, nodes);
-  t.true(...compared(link.bytes, "<", 1.1 * VALUE_BYTES_MAX));
+  t.true(...compared(link.bytes, "<", 1.1 * LARGE_BYTES));
 });
 
 testBothWays("the largest value is repaired over a link that stalls", async (t, from) => {
   const { nodes, source, target, link } = await pair(t, from, [`--cluster-key-file=${await clusterKeyFile(t)}`]);
   await target.end("SIGTERM");
-  await putLargest(source);
+  await putLarge(source);
   await source.end("SIGTERM");
   link.open(STALLING);
   for (const node of nodes) await node.start();
   await holds(target, 1, nodes);
-  t.true(...compared(link.bytes, "<", 1.1 * VALUE_BYTES_MAX));
+  t.true(...compared(link.bytes, "<", 1.1 * LARGE_BYTES));
 });
 
 testBothWays("no repair overtakes slow pushes", async (t, from) => {
@@ -90,7 +91,7 @@ test("with TLS at a round trip of 1.5 s, the largest values cross in both direct
   t.teardown(() => clients.forEach((client) => client.close()));
   for (const [at, node] of nodes.entries()) {
     await node.launch();
-    const value = JSON.stringify(randomBytes((VALUE_BYTES_MAX - 4) * 0.75).toString("base64"));
+    const value = JSON.stringify(randomBytes((LARGE_BYTES - 4) * 0.75).toString("base64"));
     await waitFor("the write", () => clients[at]!.request("PUT", `/v1/kv/${node.name}`, value).catch(() => undefined), { nodes });
   }
   for (const client of clients) await waitFor("both values", async () => (await client.status()).keys === 2, { nodes, ...LONG_WAIT });

@@ -8,6 +8,7 @@ export const INTENDED_CHANGES: Readonly<Record<string, string>> = {
     '.POST /store {"key":"k","value":"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx… (1048610 characters).body.error',
     ".GET /store/hash?x=1.body.hash",
   ]),
+  ...sameReason("applications need values of more than 1 MiB", ["concord serve --max-value", "concord console --max-value"]),
   ...sameReason("a write refuses what it would not use, and a read may carry anything", [".GET /store/hash?x=1.headers.concord-ignored"]),
   ...sameReason("an unknown token is distinguished from a missing one, as RFC 6750 specifies", [
     '.with tokens: POST /store {"key":"k","value":1} (unknown token).headers.www-authenticate',

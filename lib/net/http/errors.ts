@@ -36,7 +36,7 @@ export const PROBLEM_KINDS = {
   "too-large": {
     status: 413,
     title: "Too large",
-    hint: "Split it. The limits are 1,024 bytes for a key and 1 MiB for a value, unless the node was started with another --max-value.",
+    hint: "Split it. The limits are 1,024 bytes for a key and 4,000 KiB for a value, unless the node was started with another --max-value.",
   },
   "url-too-long": { status: 414, title: "The URL is too long", hint: "A key has 1,024 bytes at most." },
   encoded: { status: 415, title: "Unsupported body encoding", hint: "Send the body without Content-Encoding, and text as UTF-8." },

@@ -3,7 +3,6 @@ import type { NodeAccess } from "../access.ts";
 import { readTlsCa } from "../../net/auth/tls-files.ts";
 import type { Clock } from "../../core/ports.ts";
 import { createBrokerLink, type BrokerAccess, type BrokerLink, type BrokerLinkDeps } from "../../net/mqtt/link.ts";
-import { VALUE_BYTES_MAX } from "../../cluster/config.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { NodeOptions } from "../options.ts";
 
@@ -26,7 +25,8 @@ export function linkToBroker({ broker, options, access, replica, clock, ...deps 
     ...deps,
     ...{ access: broker, self: replica.self, policies: store.policies, digestKey: store.options.digestKey, folder: options.folder, keys },
     // A collection's size is an estimate, and whatever fits into one value must pass.
-    collectionBytesMax: 2 * (options.valueBytesMax ?? VALUE_BYTES_MAX),
+    // Each change publishes a collection whole, so this stays low unless the operator asks for more.
+    collectionBytesMax: 2 * (options.valueBytesMax ?? 1024 * 1024),
     mayHaveDiverged: () => replica.primary?.oneHistory?.mayHaveDiverged === true,
     hasBridge: options.mqttBridge !== false,
     // A broker that uses the cluster's CA may require a client certificate.

@@ -5,21 +5,21 @@ import { send, sendRaw } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";
 import { startTestNode } from "../../support/nodes.ts";
 
-const MIB = 1024 * 1024;
+const LIMIT = 4000 * 1024;
 
-test("the value size limit is exact, and 1 MiB by default", async (t) => {
+test("the value size limit is exact, and 4,000 KiB by default", async (t) => {
   const pair = (bytes: number, filler = "x"): string => `{"key":"k","value":"${filler.repeat(bytes / Buffer.byteLength(filler))}"}`;
   const plain = await startTestNode(t);
-  t.is((await send(plain.url, "POST", "/store", { body: pair(MIB) })).status, 200);
-  t.is((await send(plain.url, "POST", "/store", { body: pair(MIB, "é") })).status, 200, "bytes, not characters");
-  const refused = await send(plain.url, "POST", "/store", { body: pair(MIB + 2, "é") });
+  t.is((await send(plain.url, "POST", "/store", { body: pair(LIMIT) })).status, 200);
+  t.is((await send(plain.url, "POST", "/store", { body: pair(LIMIT, "é") })).status, 200, "bytes, not characters");
+  const refused = await send(plain.url, "POST", "/store", { body: pair(LIMIT + 2, "é") });
   t.is(refused.status, 413);
-  t.regex(refused.json.error, /"value" has 1048578 bytes; the limit is 1048576/);
-  const lines = { body: JSON.stringify({ key: "k", value: "\n".repeat(MIB) }) };
+  t.regex(refused.json.error, /"value" has 4096002 bytes; the limit is 4096000/);
+  const lines = { body: JSON.stringify({ key: "k", value: "\n".repeat(LIMIT) }) };
   t.is((await send(plain.url, "POST", "/store", lines)).status, 200, "quotes and escapes do not count");
   for (const [type, body] of [
-    ["text/plain", "x".repeat(MIB)],
-    ["application/json", JSON.stringify("x".repeat(MIB))],
+    ["text/plain", "x".repeat(LIMIT)],
+    ["application/json", JSON.stringify("x".repeat(LIMIT))],
   ] as const) {
     t.is((await send(plain.url, "PUT", "/v1/kv/k", { body, headers: { "content-type": type } })).status, 200, type);
     t.is(

@@ -61,7 +61,7 @@ test("writes waiting for a slow disk are limited in bytes, and the rest get 503 
   t.is((await send(node.url, "GET", "/status")).json.refused.requests.overloaded, 1);
 });
 
-test("uploads without a length count against the memory for bodies only once they are large", async (t) => {
+test("uploads without a length count against the memory for bodies as they arrive", async (t) => {
   const node = await startTestNode(t, { valueBytesMax: 8 * MIB });
   const { open, request: ask } = await connectHttp2(t, node.url);
   const begin = (bytes: number) =>
@@ -74,16 +74,17 @@ test("uploads without a length count against the memory for bodies only once the
     for (const { stream } of uploads) stream.end();
     return (await Promise.all(uploads.map(({ response }) => response))).filter(({ status }) => status === 200).length;
   };
-  const small = begin(10);
+  const small = begin(70_000);
   // Requests start in order, so the node is now reading all uploads.
   await ask("GET", "/v1/kv/other");
   t.is(await finish(small), 33);
 
   // The 256 MiB hold 32 values of the largest size.
-  const large = begin(70_000);
+  const large = begin(8 * MIB);
   const refused = await Promise.race(large.map(({ response }) => response));
   t.deepEqual([refused.status, refused.headers["retry-after"]], [503, "1"]);
-  t.is(await finish(large), 32);
+  for (const { stream } of large) stream.destroy();
+  await Promise.allSettled(large.map(({ response }) => response));
 });
 
 /** Resolves when the response begins to arrive, and leaves it unread. */

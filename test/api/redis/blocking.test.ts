@@ -135,7 +135,7 @@ test("pipelined pops share one write, and a refused command fails alone", async 
   kv.watch("", ({ key }) => events.push(key));
   const replies = await Promise.all(["LPOP q", "LPOP text", "RPOP q", "LPOP q"].map(send));
   t.deepEqual([replies.map((reply) => reply.split(" ")[0]), events], [["$a", "-WRONGTYPE", "$d", "$b"], ["q"]]);
-  const [set, large, read] = await Promise.all(["LSET q 0 new", `RPUSHX q ${"x".repeat(2 ** 21)}`, "RPUSHX q last"].map(send));
+  const [set, large, read] = await Promise.all(["LSET q 0 new", `RPUSHX q ${"x".repeat(2 ** 22)}`, "RPUSHX q last"].map(send));
   t.deepEqual([set, large!.slice(0, 4), read, await send("LRANGE q 0 -1")], ["+OK", "-ERR", ":2", "[$new $last]"]);
 });
 

@@ -101,7 +101,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
     changesState: true,
   },
   "ranges in transactions": { example: "MULTI; DBSIZE; EXEC" },
-  "refused commit": { example: `MULTI; SET a ${"x".repeat(1024 * 1024 + 1)}; EXEC` },
+  "refused commit": { example: `MULTI; SET a ${"x".repeat(4000 * 1024 + 1)}; EXEC` },
   "failed select": { example: "SELECT 16; GET a" },
   "score digits": { example: "ZADD z 0.1 a; ZSCORE z a" },
   "stream trimming": { example: "XADD x 1 f 1; XADD x MAXLEN ~ 1 2 f 2; XLEN x" },

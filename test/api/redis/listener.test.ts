@@ -66,7 +66,7 @@ test.serial("CLIENT REPLY leaves out replies, and scans leave out values and sco
 test.serial("pipelined writes fail individually and keep their order", async (t) => {
   const { port } = await startTestNode(t);
   const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
-  const large = `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1048577\r\n${"x".repeat(1_048_577)}\r\n`;
+  const large = `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$4096001\r\n${"x".repeat(4_096_001)}\r\n`;
   const set = (value: string): string => `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n${value}\r\n`;
   const get = "*2\r\n$3\r\nGET\r\n$1\r\na\r\n";
   const replies = await roundTrip(

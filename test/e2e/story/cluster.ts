@@ -14,8 +14,7 @@ export const TARBALL = spanIn("deploying", ".tgz");
 function settingsOf(name: string): string {
   const shipped = readFileSync(join(ROOT, "examples/operate/node.env"), "utf8");
   const swap = (line: string): string => line.replaceAll(/\bn\d\b/g, (one) => (one === "n1" ? name : one === name ? "n1" : one));
-  const added = ["CONCORD_PRIMARY", "CONCORD_MAX_VALUE"].map((variable) => `${spanIn("from-redis", variable)}\n`);
-  return shipped.replaceAll(/^CONCORD_(?:ID|ADDRESS|PEERS)=.*/gm, swap) + added.join("");
+  return shipped.replaceAll(/^CONCORD_(?:ID|ADDRESS|PEERS)=.*/gm, swap) + `${spanIn("from-redis", "CONCORD_PRIMARY")}\n`;
 }
 
 export class Cluster {

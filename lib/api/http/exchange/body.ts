@@ -81,13 +81,13 @@ class Budget {
   ): Promise<T> {
     const declared = Math.min(Number(incoming.headers["content-length"] ?? 0), bytesMax);
     let reserved = 0;
-    // Many HTTP/2 clients declare no length. Such a body counts as the largest possible one, but only once it is no longer small.
+    // Many HTTP/2 clients declare no length. Such a body counts as it arrives, once it is no longer small.
     const checkSize = (bytes: number): HttpError | undefined => {
-      if (bytes <= SMALL_BYTES || reserved > 0) return undefined;
-      if ((declared || bytesMax) > this.#bytesLeft)
+      if (bytes <= Math.max(SMALL_BYTES, reserved)) return undefined;
+      if (bytes - reserved > this.#bytesLeft)
         return new HttpError(503, "too many large requests at once; try again", { headers: { ...CLOSE, ...RETRY } });
-      reserved = declared || bytesMax;
-      this.#bytesLeft -= reserved;
+      this.#bytesLeft -= bytes - reserved;
+      reserved = bytes;
       return undefined;
     };
     const refusal = checkSize(declared);

@@ -295,7 +295,7 @@ export class Bridge {
   async #publish(key: string, sizes: Map<string, number>, confirm: () => Promise<void> | undefined): Promise<void> {
     const local = this.#localKey(key);
     if (local?.isTooLarge === true)
-      return this.#reject(`${JSON.stringify(key)} is not published: the collection is over twice --max-value`);
+      return this.#reject(`${JSON.stringify(key)} is not published: the collection is too large; give a higher --max-value`);
     const nowNs = this.#nowNs;
     const outgoing = local && outgoingVersionOf(local, this.#deps.received.of(key), nowNs > this.#latestNs ? nowNs : this.#latestNs + 1n);
     if (outgoing === undefined) return;

@@ -355,7 +355,7 @@ test.serial("bad input is refused with its field, and writes nothing", async (t)
     ["POST /v1/collections/k", '{"type":"stream","set":[{"fields":["a"]}]}', 400, "set[0].fields"],
     ["POST /v1/collections/k", '{"type":"list","remove":["no id"]}', 400],
     ["POST /v1/collections/k", JSON.stringify({ type: "set", remove: Array(1_001).fill("a") }), 413, "body"],
-    ["POST /v1/collections/k", JSON.stringify({ type: "set", set: [{ name: "a".repeat(2 << 20) }] }), 413],
+    ["POST /v1/collections/k", JSON.stringify({ type: "set", set: [{ name: "a".repeat(4 << 20) }] }), 413],
     ["POST /v1/collections/k", '{"type":"list","set":[{"value":"{","format":"json"}]}', 400],
     ["POST /v1/collections/k", '{"type":"hash","set":[{"name":"a","value":"","expiresIn":1,"expiresWith":"a"}]}', 400, "set[0]"],
     ["POST /v1/collections/k", '{"type":"stream","remove":["1-0"],"expect":[]}', 400, "expect"],
