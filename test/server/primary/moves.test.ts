@@ -224,7 +224,7 @@ test.serial("a cluster gains and drops the setting by rolling restarts", async (
     startTestNode(t, { port: ports[at]!, peers, name: `node${at}`, folder: `${home}/${at}`, timeoutMs: PRIMARY.timeoutMs, ...setting });
   const nodes = await Promise.all(range(3).map((at) => start(at, {})));
   let count = 0;
-  for (const setting of [PRIMARY, {}]) {
+  for (const setting of [PRIMARY, { primary: false }]) {
     for (const at of range(3)) {
       await nodes[at]!.stop();
       nodes[at] = await start(at, setting);
