@@ -20,7 +20,13 @@ export const EXCUSES = {
   "removal-waits":
     "Expired values can stay on the disk until the time is confirmed and shared, while a member is absent, or while a site's hubs are full.",
 
+  // Members
+  "cluster-renamed": "A node without peers drops its members when it starts under a new `--cluster` name.",
+  "late-identity": "A late message from a machine's earlier folder can replace its present member, until the next message arrives.",
+  "wrong-address": "A node with an empty folder cannot recognise a wrong address, and can take one member for the replacement of another.",
+
   // Primaries and voters
+  "successor-lags": "A handover fails, and the primary goes on, if its successor falls so far behind that it needs a repair.",
   "majority-lost": "Acknowledged writes can be lost, and unanswered ones can appear in part, if a majority of the voters lose their disks",
   "voter-damaged": "A damaged, replaced or full disk can count as lost until its voter has caught up.",
   "history-pending": "After a conversion, the guarantees begin when `concord status` shows no pending list",

@@ -33,9 +33,9 @@ export function expectMeeting(world: World, machines: readonly Machine[]): void 
   if (startedMs === 0 || faults.some(({ atMs }) => atMs <= dueMs) || !allListPeers) return;
   world.events.at(dueMs, () => {
     // The kill of a voter in the middle of its catch-up is a fault that no plan lists.
-    if (machines.some(({ hasCrashed }) => hasCrashed)) return;
-    for (const machine of machines) {
-      const missing = machines.find((other) => other !== machine && !upAt(machine).includes(other.name));
+    const unharmed = machines.filter(({ hasCrashed }) => !hasCrashed);
+    for (const machine of unharmed) {
+      const missing = unharmed.find((other) => other !== machine && !upAt(machine).includes(other.name));
       if (missing !== undefined) world.fail("met-late", `${machine.name} has not met ${missing.name}, though all have started`);
     }
   });

@@ -93,7 +93,7 @@ export class Failures {
     if (this.#paused !== undefined && this.#paused !== primary) this.#lostTerms.add(this.#pausedTerm);
     this.#pausedTerm = primary.running!.node.primary!.status().term;
     this.#paused = isAtPrimary && ["pause", "stall", "isolate", "firewall"].includes(failure.how) ? primary : undefined;
-    if (isAtPrimary) this.#expectTakeover(failure);
+    if (isAtPrimary) this.#expectTakeover(failure, primary, follower);
     this.#inject(failure, victim, isAtPrimary ? follower : primary);
   }
 
@@ -161,21 +161,21 @@ export class Failures {
     return this.#world.events.nowMs >= this.#untilMs && hasSecondCopy && [...this.#machines.values()].every(follows);
   }
 
-  #expectTakeover({ how, forMs }: PlannedFailure): void {
-    const { events, plan } = this.#world;
+  #expectTakeover({ how, forMs }: PlannedFailure, primary: Machine, successor: Machine): void {
+    const { events, plan, shares, pushesDroppedMs } = this.#world;
     const { linkMs, diskMs } = plan.settings;
     const slowMs = linkMs <= 5 && diskMs <= 20 ? 0 : TAKEOVER_STEPS * (linkMs + diskMs);
     // A primary's heartbeats go on until its disk has taken the failover time for one batch.
     const limitMs = (how === "stall" ? 2 : 1) * plan.primary!.failoverMs + TAKEOVER_MS + slowMs;
     if (!this.#isSingle || forMs < limitMs) return;
-    this.#world.shares.judges("slow-takeover", undefined);
     const changes = this.#changes;
-    const { coverage } = this.#world;
-    const dropped = coverage.of("push-dropped");
+    const beganMs = events.nowMs;
     events.after(limitMs, () => {
       // The role goes only to a follower that keeps up, and behind a tiny push queue none may.
-      const hasNoSuccessor = how === "hand-over" && coverage.of("push-dropped") > dropped;
-      if (this.#changes === changes && !hasNoSuccessor) this.#world.fail("slow-takeover", `no new primary ${limitMs} ms after ${how}`);
+      const lags = how === "hand-over" && (pushesDroppedMs.get(`${primary.name} ${successor.name}`) ?? -1) >= beganMs;
+      const isLate = this.#changes === changes;
+      if (shares.judges("slow-takeover", isLate && lags ? "successor-lags" : undefined) && isLate)
+        this.#world.fail("slow-takeover", `no new primary ${limitMs} ms after ${how}`);
     });
   }
 
