@@ -5,16 +5,20 @@ import { waitFor } from "../../support/wait.ts";
 import type { Application } from "./application.ts";
 import { NAMES, TARBALL, type Cluster } from "./cluster.ts";
 import { exampleIn, follow, spanIn } from "./guide.ts";
-import { copy } from "./hosts.ts";
+import { copy, type Server } from "./hosts.ts";
 
 /** The primary keeps the results for a silent node for 10 s after its last poll, and then discards them. */
 const FROZEN_MS = 16_000;
 
-export async function deploy(cluster: Cluster): Promise<void> {
+/** Each node goes back to the last release before the next one starts. Once all had this version, there would be no way back. */
+export async function deploy(cluster: Cluster, olderTarball: string): Promise<void> {
   const { desk, servers } = cluster;
   await desk.run(`npm install --global ./${TARBALL}`);
   for (const piece of ["keygen cluster.key", "keygen --tokens tokens", "concord certs"]) await follow(desk, "security", piece);
-  for (const name of NAMES) await cluster.install(name);
+  for (const [at, name] of NAMES.entries()) {
+    await cluster.install(name);
+    await installVersion(cluster, servers[at]!, olderTarball);
+  }
   cluster.setVariables();
   await cluster.untilHealthy();
   await follow(desk, "deploying", "oauth2-bearer");
@@ -51,13 +55,20 @@ export async function restartAll(cluster: Cluster, application: Application): Pr
   await cluster.rollingRestart((server) => server.run(spanIn("restarting", "systemctl restart")));
 }
 
-export async function changeVersion(cluster: Cluster, tarball: string): Promise<void> {
-  await cluster.desk.run(`concord backup ${tarball}.backup`);
-  await cluster.rollingRestart(async (server) => {
-    copy(cluster.desk, server, tarball);
-    await server.run(spanIn("upgrading", "npm install").replace(TARBALL, tarball));
-    assert.equal(`concord-${(await server.run("concord --version")).trim()}.tgz`, tarball);
-  });
+async function installVersion({ desk }: Cluster, server: Server, tarball: string): Promise<void> {
+  copy(desk, server, tarball);
+  await server.run(spanIn("upgrading", "npm install").replace(TARBALL, tarball));
+  assert.equal(`concord-${(await server.run("concord --version")).trim()}.tgz`, tarball);
+}
+
+export async function upgradeOneAndGoBack(cluster: Cluster, olderTarball: string): Promise<void> {
+  for (const tarball of [TARBALL, olderTarball])
+    await cluster.rollingRestart((server) => installVersion(cluster, server, tarball), cluster.servers.slice(0, 1));
+}
+
+export async function upgrade(cluster: Cluster): Promise<void> {
+  await cluster.desk.run("concord backup before-upgrade.backup");
+  await cluster.rollingRestart((server) => installVersion(cluster, server, TARBALL));
 }
 
 export async function freezeFollower(cluster: Cluster, application: Application): Promise<void> {

@@ -67,8 +67,8 @@ export class Cluster {
   }
 
   /** `restart` is the second step of restarting.md. */
-  async rollingRestart(restart: (server: Server) => Promise<unknown>): Promise<void> {
-    for (const server of this.servers) {
+  async rollingRestart(restart: (server: Server) => Promise<unknown>, servers = this.servers): Promise<void> {
+    for (const server of servers) {
       await follow(this.desk, "restarting", "may-stop", server.name);
       await restart(server);
       await this.untilReady(server);

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { Site } from "../../torture/site.ts";
 import { Application, PRODUCERS, WORKERS_PER_NODE, type Report } from "./application.ts";
 import * as chapters from "./chapters.ts";
-import { Cluster, NAMES, TARBALL } from "./cluster.ts";
+import { Cluster, NAMES } from "./cluster.ts";
 import { examplesNotRun, follow } from "./guide.ts";
 
 /** The most that a chapter may cost. The counter never loses an acknowledged increment. */
@@ -40,7 +40,7 @@ function isWithin(cost: Cost, { lost, doubled, surplus, errors }: Report): boole
 
 /** Resolves with the chapters that cost too much. */
 async function play(cluster: Cluster, olderTarball: string): Promise<string[]> {
-  await chapters.deploy(cluster);
+  await chapters.deploy(cluster, olderTarball);
   await chapters.importFromRedis(cluster);
   const application = await Application.start(cluster.desk, NAMES);
   assert.deepEqual(await application.redis.lrange("jobs", 0, 1), ["imported", "send mail"]);
@@ -57,14 +57,14 @@ async function play(cluster: Cluster, olderTarball: string): Promise<string[]> {
   };
   const counter = async (): Promise<number> => Number(await application.redis.get("counter"));
 
+  await chapter("the way back", NOTHING, () => chapters.upgradeOneAndGoBack(cluster, olderTarball));
+  await chapter("the upgrade", NOTHING, chapters.upgrade);
+  await follow(cluster.servers[0]!, "upgrading", "--version");
   const before = await counter();
   await chapter("a backup", NOTHING, chapters.backUp);
   const after = await counter();
   await chapter("two handovers", NOTHING, chapters.handOver);
   await chapter("a rolling restart", NOTHING, chapters.restartAll);
-  await chapter("the way back", NOTHING, () => chapters.changeVersion(cluster, olderTarball));
-  await chapter("the upgrade", NOTHING, () => chapters.changeVersion(cluster, TARBALL));
-  await follow(cluster.servers[0]!, "upgrading", "--version");
   await chapter("a frozen follower", FOLLOWER_FREEZES, chapters.freezeFollower);
   await chapter("a killed primary", PRIMARY_FAILS, chapters.killPrimary);
   await chapter("a replaced machine", FOLLOWER_DIES, chapters.replaceMachine);
