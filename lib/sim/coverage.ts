@@ -34,7 +34,6 @@ const PATHS = [
     "sketch-failed",
     "full-joined",
     "repair-many-pages",
-    "page-unasked",
     "repair-interrupted",
     "repair-behind",
   ],

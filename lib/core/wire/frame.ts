@@ -62,39 +62,18 @@ export function* encodeSteps(message: Message): Steps<Buffer> {
   writer.uint32(crc32(writer.view()));
   if (message.kind !== "repair-answer" || message.extras?.deflates !== true || writer.length < DEFLATED_BYTES_MIN) return writer.view();
   yield;
-  const deflated = Buffer.concat([Buffer.of(DEFLATED_MAGIC), deflate(writer.view())]);
+  // This takes about 10 ms per megabyte.
+  const deflated = Buffer.concat([Buffer.of(DEFLATED_MAGIC), deflateRawSync(writer.view(), { level: constants.Z_BEST_SPEED })]);
   return deflated.length < writer.length ? deflated : writer.view();
 }
 
-/** Takes about 10 ms per megabyte. */
-export function deflate(bytes: Uint8Array): Buffer {
-  return deflateRawSync(bytes, { level: constants.Z_BEST_SPEED });
-}
-
 /** Throws `malformed`. */
-export function inflate(bytes: Uint8Array): Buffer {
+function inflate(bytes: Uint8Array): Buffer {
   try {
     return inflateRawSync(bytes, { maxOutputLength: FRAME_BYTES_MAX });
   } catch {
     throw malformed(`compressed bytes that are damaged, or hold more than ${FRAME_BYTES_MAX}`);
   }
-}
-
-/** Encodes only entries and a checksum: one page of a streamed response (pages.ts). */
-export function* encodeEntriesSteps(entries: readonly WireEntry[]): Steps<Buffer> {
-  const writer = new ByteWriter(512);
-  yield* writeEntries(writer, entries);
-  writer.uint32(crc32(writer.view()));
-  return writer.view();
-}
-
-/** Throws `malformed`. The entries are views of `bytes`. */
-export function* decodeEntriesSteps(bytes: Uint8Array): Steps<readonly WireEntry[]> {
-  const reader = new ByteReader(checked(bytes));
-  const entries: WireEntry[] = [];
-  yield* readEntries(reader, entries);
-  reader.end();
-  return entries;
 }
 
 function* writeEntries(writer: ByteWriter, entries: readonly WireEntry[]): Steps<void> {

@@ -50,8 +50,6 @@ export interface Observer {
   onMessage(from: string, to: string, message: Message): void;
   onEvent(machine: Machine, event: ReplicaEvent): void;
   onBrokenInvariant?(machine: Machine, error: Error): void;
-  /** Changes a message as a transport would. `sent` still has the fields that no frame carries. */
-  carry?(from: string, to: string, sent: Message): Message;
 }
 
 export class ScenarioCluster {
@@ -132,8 +130,7 @@ export class ScenarioCluster {
       if (isRequest && (cut?.refuses ?? receiver === undefined)) return sender?.node.unreachable(to, "connection refused");
       if (cut !== undefined || receiver === undefined) return;
       this.#observer.onMessage(from, to, frame.message);
-      const carried = this.#observer.carry?.(from, to, message) ?? frame.message;
-      receiver.node.receive(from, carried, (reply) => reply && this.#send(to, from, reply, false));
+      receiver.node.receive(from, frame.message, (reply) => reply && this.#send(to, from, reply, false));
     });
   }
 }
