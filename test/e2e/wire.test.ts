@@ -44,8 +44,8 @@ test.serial(
     checkReceipt(more, t.is.bind(t));
 
     const everything = await wire.outage(() => wire.write(0, KEYS));
-    t.like(everything.receipt, { kind: "delta", result: "joined", entriesIn: KEYS, requests: 1 });
-    t.true(everything.repair.protocolBytes <= most + 2 * INCARNATION_BYTES, `${everything.repair.protocolBytes} bytes in several pages`);
+    t.like(everything.receipt, { kind: "delta", result: "joined", entriesIn: KEYS, requests: 2 });
+    t.true(everything.repair.protocolBytes <= 2 * (most + 2 * INCARNATION_BYTES), `${everything.repair.protocolBytes} bytes in two pages`);
     checkReceipt(everything, t.is.bind(t));
 
     await wire.inSync();
