@@ -46,13 +46,16 @@ test("a ring's node whose only listed peer goes for good never leaves without a 
 
 test.serial("a copy that was filled before a restart may lag while the node fills its other copies", async (t) => {
   const plan = generateYoungPlan(210_080_015, { ring: true });
-  // The emptied n2 has filled partition 2 by then, and not yet partition 3. The key is in partition 2.
-  const restart = { kind: "restart", atMs: 52_600, node: "n2", downMs: 500, disk: "kept" } as const;
-  const operations = [...plan.operations.map(withoutExpiry), { id: 99_999, atMs: 52_650, node: "n1", parts: [PUT], copies: 1 }];
+  // The emptied n2 has filled partition 3 by then, and not yet partition 2. The key is in partition 3.
+  const restart = { kind: "restart", atMs: 51_150, node: "n2", downMs: 200, disk: "kept" } as const;
+  const operations = [
+    ...plan.operations.map(withoutExpiry),
+    { id: 99_999, atMs: 51_200, node: "n1", parts: [{ ...PUT, key: "k1" }], copies: 1 },
+  ];
   const { failure, transcript } = await simulate({ ...plan, operations, faults: [...plan.faults, restart] }, { transcript: true });
   t.is(failure, undefined);
-  const situation = ["n2 reports ring-copy 2 ready", "n2 crashes", "writes k0", "n2 reports ring-copy 3 ready"];
-  const seen = transcript.flatMap((line) => situation.filter((step) => line.includes(step)));
+  const situation = ["n2 reports ring-copy 3 ready", "n2 crashes", "writes k1", "n2 crashes", "n2 reports ring-copy 2 ready"];
+  const seen = transcript.flatMap((line) => situation.find((step) => line.includes(step)) ?? []);
   t.true(seen.join().includes(situation.join()), "the seed still plays this situation");
 });
 
