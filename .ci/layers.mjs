@@ -14,8 +14,8 @@ const PURE = [
   ...["repair", "push", "membership", "expiry", "primary", "replica", "ring", "node", "kv"].map((name) => `cluster/${name}`),
 ];
 
-/** All protocols share the event loop through these. */
-const PACING = ["lib/runtime/turns.ts", "lib/runtime/fan-out.ts"];
+/** All protocols share the event loop and the memory through these. */
+const PACING = ["lib/runtime/turns.ts", "lib/runtime/fan-out.ts", "lib/runtime/memory.ts"];
 
 /**
  * A layer is a folder or file of lib/, or cmd. Besides its own files it may import:

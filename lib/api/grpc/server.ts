@@ -17,6 +17,7 @@ import { Health } from "./generated/health_pb.ts";
 import { KvStore } from "./generated/kvstore_pb.ts";
 import { ServerReflection as ServerReflectionAlpha } from "./generated/reflection-v1alpha_pb.ts";
 import { ServerReflection } from "./generated/reflection_pb.ts";
+import { WRITES_BYTES_MAX } from "../../runtime/memory.ts";
 import { createGokvNode } from "./gokv-node.ts";
 import { createHealth } from "./health.ts";
 import { createKvStore } from "./kv-store.ts";
@@ -29,7 +30,7 @@ const OVERHEAD_BYTES = 64 * 1024;
 const MESSAGE_BYTES_MIN = 4 * 1024 * 1024;
 
 /** Total for all requests that are being read. */
-const READING_BYTES_MAX = 256 * 1024 * 1024;
+const READING_BYTES_MAX = 2 * WRITES_BYTES_MAX;
 
 /** Smaller responses are bounded well enough by the number of calls. */
 const COUNTED_BYTES_MIN = 16 * 1024;

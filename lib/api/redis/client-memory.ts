@@ -2,12 +2,13 @@
  * Bounds the memory that all Redis clients of a node hold together. As with Redis's `maxmemory-clients`, those that hold the most are
  * disconnected, so a client that does not read cannot get the commands of others refused.
  */
-import { UNREAD_BYTES_MAX } from "../../core/interface/reply-budget.ts";
+import { REPLY_BYTES_MAX } from "../../core/interface/reply-budget.ts";
 import { unreadMessageBytes } from "../../runtime/fan-out.ts";
+import { WRITES_BYTES_MAX } from "../../runtime/memory.ts";
 import { CommandError } from "../commands/reply.ts";
 
 /** For the commands in one MULTI, and the keys that it watches. */
-export const TRANSACTION_BYTES_MAX = 128 * 1024 * 1024;
+export const TRANSACTION_BYTES_MAX = WRITES_BYTES_MAX;
 
 /** A queued command counts as at least this much, because running it takes far more memory than its text. */
 export const QUEUED_BYTES_MIN = 1_024;
@@ -18,8 +19,8 @@ export const TRANSACTION_TOO_LARGE = new CommandError(
     `at least ${QUEUED_BYTES_MIN} for each command: split it, or send a pipeline without MULTI`,
 );
 
-/** It includes the messages in inboxes, which have a lower bound of their own. */
-const TOTAL_BYTES_MAX = UNREAD_BYTES_MAX + TRANSACTION_BYTES_MAX;
+/** It includes the messages in inboxes, which have a lower bound of their own. The largest reply must fit. */
+const TOTAL_BYTES_MAX = Math.max(1.125 * REPLY_BYTES_MAX, 2 * WRITES_BYTES_MAX);
 
 /** Beyond this, a client that sends faster than its commands run is slowed down. */
 const READ_AHEAD_BYTES = 16 * 1024 * 1024;

@@ -1,5 +1,5 @@
 /** How many clients a node takes (`--max-clients`), and how many it has. All its ports share these limits, and the open files. */
-import { getHeapStatistics } from "node:v8";
+import { MEMORY_BYTES } from "../../runtime/memory.ts";
 import { connectionsMaxOf, RAISE_LIMIT, rarely, readOpenFilesMax } from "./open-files.ts";
 
 const CLIENTS_MAX = 10_000;
@@ -7,6 +7,9 @@ const CLIENTS_MAX = 10_000;
 /** Node's heap is small in a small container. A client of each kind takes about half of this. */
 const HEAP_BYTES_PER_CLIENT = 64 * 1024;
 const CLIENTS_MIN = 900;
+
+/** A busy HTTP/2 connection has at least two requests (http2/stream-pool.ts). A small heap allows a thousand. */
+const HTTP2_CONNECTIONS_MAX = Math.max(1_000, Math.floor(MEMORY_BYTES / (128 * 1024)) - 1_024);
 
 /** The share of connections that stays free for peers, health checks and refusals. */
 const RESERVED_SHARE = 1 / 32;
@@ -58,6 +61,12 @@ export type ClientKind = "redisClients" | "httpConnections" | "http2Requests" | 
 export class Capacity {
   warn: (text: string) => void = () => undefined;
   readonly slots: Readonly<Record<ClientKind, Slots>>;
+  /** They count as HTTP connections too, whose limit is the lower one unless the heap is small. */
+  readonly http2Connections = new Slots(
+    HTTP2_CONNECTIONS_MAX,
+    () => `this node's memory allows only ${HTTP2_CONNECTIONS_MAX} HTTP/2 connections; give it more, or use another node`,
+    (text) => this.warn(text),
+  );
   readonly openFilesMax: number;
   /** More connections are closed without a reply. */
   readonly connectionsMax: number;
@@ -99,5 +108,5 @@ export class Capacity {
 }
 
 function defaultClientsMax(): number {
-  return Math.max(CLIENTS_MIN, Math.min(CLIENTS_MAX, Math.floor(getHeapStatistics().heap_size_limit / HEAP_BYTES_PER_CLIENT)));
+  return Math.max(CLIENTS_MIN, Math.min(CLIENTS_MAX, Math.floor(MEMORY_BYTES / HEAP_BYTES_PER_CLIENT)));
 }

@@ -15,6 +15,7 @@ import { arrivalMsMax } from "../../../core/wire/slow-links.ts";
 import { BODY_BYTES_MAX } from "../../../net/http/limits.ts";
 import { assert } from "../../../core/errors.ts";
 import { isUtf16, notUtf8, withoutBom } from "../../../core/json/text.ts";
+import { WRITES_BYTES_MAX } from "../../../runtime/memory.ts";
 import type { HttpContext } from "./context.ts";
 import { CLOSE, HttpError, RETRY } from "../../../net/http/errors.ts";
 
@@ -38,7 +39,7 @@ export interface BodyLimits {
 const BODY_TIME_MS = 10_000;
 
 /** Total for all bodies that are being read. */
-const BUDGET_BYTES = 256 * 1024 * 1024;
+const BUDGET_BYTES = 2 * WRITES_BYTES_MAX;
 
 /** Total for all peer frames that are being read: one of the largest size and many typical ones. */
 const FRAMES_BUDGET_BYTES = 24 * 1024 * 1024;

@@ -10,7 +10,8 @@ import type { Admit, Refuse, Slots } from "../capacity.ts";
 import { TOOK_TOO_LONG, type Deadlines, type Wait, type Watched } from "../deadlines.ts";
 import type { OldRequests } from "../old-requests.ts";
 import { Http2Request, Http2Response } from "./messages.ts";
-import { WaitingRequests } from "./waiting.ts";
+import { StreamPool } from "./stream-pool.ts";
+import { REQUESTS_BYTES_MAX, WaitingRequests } from "./waiting.ts";
 
 export interface Http2Options {
   readonly deadlines: Deadlines;
@@ -20,6 +21,7 @@ export interface Http2Options {
   readonly headersBytesMax: number;
   /** The concurrent requests of all connections. */
   readonly requests: Slots;
+  readonly connections: Slots;
   /** Defined if the connection arrived over the connection limit, which is still exceeded. */
   readonly refusalOf: (socket: Socket) => Refuse | undefined;
   readonly onRequest: (incoming: Http2Request, outgoing: Http2Response, admit: Admit) => void;
@@ -36,8 +38,8 @@ export interface Http2Server {
   cut(matches: (incoming: Http2Request) => boolean): void;
 }
 
-/** Concurrent requests per connection. */
-const STREAMS_MAX = 100;
+/** The streams of a connection share it. HTTP/2's default of 64 KiB allows only 0.8 MB/s at a round trip of 80 ms. */
+const WINDOW_BYTES = 4 * 1024 * 1024;
 
 /** The highest stream id, so that the first GOAWAY rejects no stream. */
 const LAST_STREAM = 2 ** 31 - 1;
@@ -60,6 +62,8 @@ class Session implements Watched {
   ended = 0;
   /** The client has been told, or will be, that no further request runs. */
   isClosing = false;
+  /** It has arrived over the limit on HTTP/2 connections. */
+  isExcess = false;
   readonly #session: Http2Session;
   /** The progress of each open stream, oldest first. */
   readonly #queue: { steps: number }[] = [];
@@ -120,21 +124,26 @@ class Session implements Watched {
 }
 
 export function createHttp2(options: Http2Options): Http2Server {
-  const { deadlines, oldRequests, headersBytesMax, requests, refusalOf, onRequest, refuse } = options;
+  const { deadlines, oldRequests, headersBytesMax, requests, connections, refusalOf, onRequest, refuse } = options;
   const sessions = new Map<Http2Session, Session>();
   const open = new Set<Http2Response>();
   const waiting = new WaitingRequests(requests);
   deadlines.watch(waiting);
+  const pool = new StreamPool(REQUESTS_BYTES_MAX);
   let isShuttingDown = false;
   const server = createServer({
-    settings: { maxConcurrentStreams: STREAMS_MAX, enablePush: false },
+    settings: { enablePush: false },
     Http2ServerRequest: Http2Request,
     Http2ServerResponse: Http2Response,
   });
   const begin = (socket: Socket): void => {
+    server.updateSettings({ maxConcurrentStreams: pool.nextLimit });
     server.once("session", (session: Http2Session) => {
+      pool.add(session);
+      session.setLocalWindowSize(WINDOW_BYTES);
       const watched = new Session(session, socket);
       sessions.set(session, watched);
+      watched.isExcess = sessions.size > connections.max;
       session.once("close", deadlines.watch(watched)).once("close", () => sessions.delete(session));
       socket.on(EXPIRED, () => watched.close());
       if (isShuttingDown) watched.closeAfterResponse();
@@ -152,6 +161,7 @@ export function createHttp2(options: Http2Options): Http2Server {
     outgoing.client = oldRequests.clientOf(session.socket, { isGone: () => outgoing.closed });
     open.add(outgoing);
     session.begun++;
+    pool.onRequest(incoming.stream.session!, session.begun - session.ended);
     outgoing.stream.once("close", deadlines.watch(watchStream(outgoing, session, waiting, refuse))).once("close", () => {
       open.delete(outgoing);
       session.ended++;
@@ -159,7 +169,8 @@ export function createHttp2(options: Http2Options): Http2Server {
     if (incoming.headersBytes > headersBytesMax) {
       return refuse(incoming, outgoing, 431, `the URL and the headers are larger than ${headersBytesMax} bytes`);
     }
-    onRequest(incoming, outgoing, () => refusalOf(session.socket) ?? waiting.takeSlot(incoming));
+    const refusal = session.isExcess && sessions.size > connections.max ? connections.refuse : undefined;
+    onRequest(incoming, outgoing, () => refusal ?? refusalOf(session.socket) ?? waiting.takeSlot(incoming));
   });
   return {
     take(first, socket) {

@@ -2,16 +2,19 @@
  * Limits the HTTP/2 requests that run at once. Each connection may send a hundred, so a few hundred fast clients exceed the limit. The
  * others wait here, in the order of their arrival. That slows their clients down, because a connection sends no more until one has ended.
  */
-import { getHeapStatistics } from "node:v8";
+import { MEMORY_BYTES } from "../../../runtime/memory.ts";
 import type { Refuse, Slots } from "../capacity.ts";
 import type { Wait, Watched } from "../deadlines.ts";
 import type { Http2Request } from "./messages.ts";
 
 /** The memory of a waiting request, besides its headers and its body. Node.js 24 keeps 16 kB of it in the heap. */
-const REQUEST_BYTES = 20 * 1024;
+export const REQUEST_BYTES = 20 * 1024;
+
+/** Half of the heap that the node and its running requests leave, but enough for a few busy connections. */
+export const REQUESTS_BYTES_MAX = Math.min(2 * 1024 ** 3, Math.max(MEMORY_BYTES / 8, MEMORY_BYTES / 2 - 96 * 1024 * 1024));
 
 /** The memory of all waiting requests. Only tests change it. */
-export const WAITING = { bytesMax: Math.min(2 * 1024 ** 3, getHeapStatistics().heap_size_limit / 2) };
+export const WAITING = { bytesMax: REQUESTS_BYTES_MAX };
 
 interface Waiter {
   bytes: number;
