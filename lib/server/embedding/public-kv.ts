@@ -35,7 +35,8 @@ const operation = v.pipe(
 const operations = v.array(operation);
 
 const OF_OPERATION = Object.keys(entries);
-const OF_PAGE = ["prefix", "after", "limit", "bytesMax", "omitsMembers", "omitsLargeCollections"];
+/** A router's source may pass its options on to a node, so these include `omitsVersions`, and those of a count `rank`. */
+const OF_PAGE = ["prefix", "after", "limit", "bytesMax", "omitsMembers", "omitsLargeCollections", "omitsVersions"];
 const OF_LIST = [...OF_PAGE, "start", "end", "reverse", "separator", "revision"];
 
 /** Throws `invalid`. */
@@ -117,7 +118,7 @@ export function publicKv(kv: Kv): Kv {
     write: checkedWrite((...write) => kv.write(...write)),
     list: (options) => owned(kv.list(known("list", options, OF_LIST))),
     conflicts: (options) => owned(kv.conflicts(known("conflicts", options, OF_PAGE))),
-    count: (options) => kv.count(known("count", options, ["prefix", "start"])),
+    count: (options) => kv.count(known("count", options, ["prefix", "start", "rank"])),
     watch(prefix, listener) {
       checked("the listener", v.function(), listener);
       return kv.watch(checked("the prefix", key, prefix), (event) => listener(ownedEvent(event)));
