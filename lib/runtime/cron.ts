@@ -70,7 +70,8 @@ export function createCronSchedule(text: string, onTime: (at: Date) => void): Ti
     lastMs = date.getTime();
     onTime(date);
   };
-  const options = { noOverlap: true, timezone: "UTC", suppressMissedWarning: true };
+  // By default node-cron drops a run that is a second late, and a weekly scrub then waits another week. Only the latest missed run is made up.
+  const options = { noOverlap: true, timezone: "UTC", suppressMissedWarning: true, missedExecutionTolerance: Infinity };
   const tasks = patternsOf(text).map((pattern) => schedule(pattern, onEither, options));
   return {
     stop() {

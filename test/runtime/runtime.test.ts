@@ -192,3 +192,12 @@ test("cron schedule: fires at the scheduled times until it is stopped", async (t
   await countTicks(t, createCronTicker).more(3);
   t.is(counted.ticks, stoppedAt);
 });
+
+longTest("cron schedule: a run that a stall has delayed is made up", async (t) => {
+  const at = new Date(Date.now() + 3_000);
+  const pattern = `${at.getUTCSeconds()} ${at.getUTCMinutes()} ${at.getUTCHours()} * * *`;
+  const counted = countTicks(t, (call) => createCronSchedule(pattern, call));
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6_000);
+  await counted.more(1);
+  t.is(counted.ticks, 1);
+});

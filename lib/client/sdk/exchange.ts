@@ -234,7 +234,7 @@ function unreachable(node: string, error: unknown): ClientError {
   const reason =
     cause instanceof Error ? (cause.message === "" ? String((cause as { code?: unknown }).code) : cause.message) : String(cause);
   const { code = "" } = cause as { readonly code?: string };
-  const mayBeStored = !neverConnected(cause);
+  const mayBeStored = !neverArrived(cause);
   // The command line has its own `fetch`, whose errors have no cause, and its own advice.
   const hint = cause === error ? undefined : tlsCureFor(code, "start Node.js with NODE_EXTRA_CA_CERTS=certs/ca.crt, the file of its CA");
   if (hint !== undefined)
@@ -261,10 +261,12 @@ function guessCure(node: string, code: string): string | undefined {
 }
 
 /** Recognises the connect errors of Node.js, Bun and Deno. If the host name has several addresses, all of them must have failed. */
-function neverConnected(cause: unknown): boolean {
+function neverArrived(cause: unknown): boolean {
   const { errors, syscall, code, message } = cause as { errors?: readonly unknown[]; syscall?: unknown; code?: unknown; message?: unknown };
-  if (errors !== undefined && errors.length > 0) return errors.every(neverConnected);
+  if (errors !== undefined && errors.length > 0) return errors.every(neverArrived);
   if (typeof code === "string" && isHandshakeError(code)) return true;
+  // An HTTP/2 server refuses a stream only before it has processed any of it (RFC 9113, section 8.7).
+  if (String(message).includes("NGHTTP2_REFUSED_STREAM")) return true;
   // Deno names the failed step only in its message.
   if (String(message).includes(": client error (Connect): ")) return true;
   return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT" || code === "ConnectionRefused";

@@ -1,7 +1,11 @@
 /** Failover, timeouts and cancellation. Reads move to the next node; writes do so only if they certainly were not applied. */
+import { once } from "node:events";
 import type { RequestListener } from "node:http";
+import { constants, createServer as createHttp2Server } from "node:http2";
+import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
+import { fetch as undiciFetch, H2CClient } from "undici";
 import { ClientError } from "../../../lib/client/sdk/connect.ts";
 import { createNodes } from "../../../lib/client/sdk/nodes.ts";
 import { startWithPrimary } from "../../server/primary/support.ts";
@@ -208,5 +212,23 @@ test("a write fails over after Deno's error for a refused connection, but not af
   t.like(await t.throwsAsync(putAfter("(SendRequest): connection closed before message completed")), { mayBeStored: true });
   t.is(second.requests, 0);
   await putAfter("(Connect): tcp connect error: Connection refused (os error 111)");
+  t.is(second.requests, 1);
+});
+
+test("a write fails over after its HTTP/2 stream was refused, but not after it was reset", async (t) => {
+  const { nodes, second } = await startPair(t, fine);
+  const putAfter = async (code: number) => {
+    const server = createHttp2Server().on("stream", (stream) => stream.on("error", () => undefined).close(code));
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    t.teardown(() => server.close());
+    const first = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const dispatcher = new H2CClient(first);
+    const viaHttp2 = (url: string, init: object) => undiciFetch(url, { ...init, dispatcher }) as unknown as Promise<Response>;
+    const store = connect({ nodes: [first, nodes[1]!], fetch: (url, init) => (url.startsWith(first) ? viaHttp2 : fetch)(url, init) });
+    return store.put("k", 1).finally(() => dispatcher.destroy());
+  };
+  t.like(await t.throwsAsync(putAfter(constants.NGHTTP2_INTERNAL_ERROR)), { mayBeStored: true });
+  t.is(second.requests, 0);
+  await putAfter(constants.NGHTTP2_REFUSED_STREAM);
   t.is(second.requests, 1);
 });
