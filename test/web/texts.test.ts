@@ -10,7 +10,7 @@ import { drawingOf, withHistoryOf } from "../../lib/web/keys/history.ts";
 import { jsonErrorIn, prettyPrint } from "../../lib/web/keys/json-format.ts";
 import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row } from "../../lib/web/keys/rows.ts";
 import { fingerprintsOf } from "../../lib/web/fingerprint.ts";
-import { findingsIn } from "../../lib/web/run/findings.ts";
+import { findingsIn, suggestNewerEtcd } from "../../lib/web/run/findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { suggestVoters } from "../../lib/web/run/voters.ts";
 import type { ClusterNode, NodeReport, PrimaryReport, VotersReport } from "../../lib/web/status.ts";
@@ -334,6 +334,15 @@ test("a node that may be cut off calls the others unreachable, and gives no reci
   const slow = lost("no answer in time").map((one): ClusterNode => ({ ...one, state: "slow" }));
   t.regex(verdictOf({ nowMs: NOW_MS, nodes: [voter, ...slow] }), /^b and c are unreachable from a\./);
   t.regex(verdictOf({ nowMs: NOW_MS, nodes: [node("a"), ...lost("connection refused")] }), /^b and c are down\./);
+});
+
+test("an etcd that can serve a stale read is named once, with the release that cannot", (t) => {
+  const adviceFor = (version: string) => {
+    const nodes = ["a", "b"].map((name) => ({ ...node(name), status: { agreement: { version } } }) as ClusterNode);
+    return suggestNewerEtcd({ nowMs: NOW_MS, nodes }).map(({ text }) => /to (\S+) or later/.exec(text)![1]);
+  };
+  t.deepEqual(["3.4.41", "3.5.16", "3.6.8"].map(adviceFor), [["3.4.42"], ["3.5.28"], ["3.6.9"]]);
+  t.deepEqual(["3.4.42", "3.5.30", "3.6.10", "3.7.0", "unknown"].flatMap(adviceFor), []);
 });
 
 test("voters are suggested from three nodes on, in an odd number", (t) => {

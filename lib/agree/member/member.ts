@@ -15,7 +15,7 @@ import { PlannedRestart } from "./planned-restart.ts";
 import { nodeIdOf, type GroupMember, type MemberReport } from "./report.ts";
 import { Runner, type RunnerSettings } from "./runner.ts";
 import { hasSpaceAlarm, Upkeep } from "./upkeep.ts";
-import { countVoters, whyNoMajority } from "./view.ts";
+import { countVoters, whyEnded, whyNoMajority } from "./view.ts";
 
 export interface MemberSettings extends RunnerSettings {
   /** The address of the node. */
@@ -160,7 +160,7 @@ export class EtcdMember implements AgreementBackend {
     if (this.#step.kind === "wait") return this.#step.why;
     if (this.#status?.leader !== undefined) return this.#status.isLearner ? "it is joining the etcd group" : undefined;
     const { failure } = this.#runner;
-    if (failure !== undefined) return `its etcd member has ended (${failure}). It is restarted; remove the cause if it fails again`;
+    if (failure !== undefined) return whyEnded(failure);
     const isVoter = members.some(({ isSelf, role }) => isSelf === true && role !== "learner");
     const isLed = this.#fellows(nodes).some((report) => report.members !== undefined);
     if (isLed && !isVoter && !this.#runner.isRelaying) return "it is joining the etcd group";

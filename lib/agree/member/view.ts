@@ -25,6 +25,15 @@ export function whyNoMajority(members: Members): string {
   return `${rule}, and no leader is elected: this node's member gets too few answers from ${namesOf(others)}`;
 }
 
+/** Completes the same sentence. */
+export function whyEnded(failure: string): string {
+  // Releases of 3.5 before that leave members marked as learners in a table that only 3.6 reads.
+  const advice = failure.includes("too many learner members")
+    ? "Put etcd 3.5 back, and run 3.5.26 or later on all members before you upgrade to 3.6"
+    : "It is restarted; remove the cause if it fails again";
+  return `its etcd member has ended (${failure}). ${advice}`;
+}
+
 /** `rivals`: the names of the nodes that use another group. */
 export function problemsOf(view: AgreementView, rivals: readonly string[]): string[] {
   const problems = [availabilityProblem(view)];

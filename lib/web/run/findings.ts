@@ -202,6 +202,20 @@ function etcdVersions({ nodes }: Cluster): Finding[] {
   return [{ what: "The etcd members have different minor versions", isBad: false, text }];
 }
 
+/** For each minor version of etcd 3, the first release that serves no stale read after its process was paused. */
+const ETCD_PATCHES: Readonly<Record<string, number>> = { "3.4": 42, "3.5": 28, "3.6": 9 };
+
+/** It is advice, because distributions ship such releases. */
+export function suggestNewerEtcd({ nodes }: Cluster): Finding[] {
+  const versions = new Set(nodes.flatMap(({ status }) => status?.agreement?.version ?? []));
+  return [...versions].flatMap((version) => {
+    const [, minor = "", patch] = /^(\d+\.\d+)\.(\d+)/.exec(version) ?? [];
+    if (!(Number(patch) < (ETCD_PATCHES[minor] ?? 0))) return [];
+    const text = `After its process was paused, it may answer with an outdated agreed key. Upgrade it to ${minor}.${ETCD_PATCHES[minor]} or later.`;
+    return { what: `etcd ${version} can serve a stale read`, isBad: false, text };
+  });
+}
+
 function severalValues({ conflicts = 0 }: Cluster): Finding[] {
   if (conflicts === 0) return [];
   const text = "They were written concurrently. All values are kept until a client resolves the conflict.";

@@ -10,6 +10,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import { doctor } from "../../../cmd/commands/doctor.ts";
+import { whyEnded } from "../../../lib/agree/member/view.ts";
 import { createMemberTls } from "../../../lib/agree/member/certificates.ts";
 import { createClusterKey, readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { findingsIn } from "../../../lib/web/run/findings.ts";
@@ -39,6 +40,11 @@ test("when all members move at once, the move is named, and its remedy keeps the
   await first.start({ extra: [flag!] });
   await group.settled(nodes);
   await group.check(nodes);
+});
+
+test("the error of an upgrade from an early etcd 3.5 names the release to go through", (t) => {
+  t.regex(whyEnded("panic: membership: too many learner members in cluster"), /run 3\.5\.26 or later/);
+  t.regex(whyEnded("exit code 1"), /remove the cause/);
 });
 
 test("doctor reports members on different minor versions of etcd", (t) => {
