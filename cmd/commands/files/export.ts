@@ -54,6 +54,7 @@ export const exportCommand = createCommand({
     let keys = 0;
     let lost = 0;
     const hiding = new Set<string>();
+    const changed: string[] = [];
     let isUnconfirmed = false;
     let others: number | undefined;
     try {
@@ -70,6 +71,7 @@ export const exportCommand = createCommand({
           const lines = withoutPrefix(withoutLostKeys(received), stored);
           lost += received.count - lines.count;
           for (const key of keysHidingValues(lines)) hiding.add(key);
+          changed.push(...keysChangedMeanwhile(lines));
           await target.write(writer.add(lines));
           progress.show("export", (keys += lines.count), total);
         }
@@ -91,9 +93,13 @@ export const exportCommand = createCommand({
       const which = `${hiding.size}, such as ${[...hiding][0]}`;
       progress.log(`warning: keys with a conflict were exported without their hidden values (${which}); see concord conflicts`);
     }
+    for (const key of changed)
+      progress.log(
+        `${key} may lack members: it is too large to read at once, and has changed meanwhile; pause its writers, or take a backup`,
+      );
     if (isUnconfirmed) progress.log(`keys may be missing: ${UNCONFIRMED} (see concord doctor)`);
     if (lost > 0) progress.log(`${lost} keys are missing: the node's disk lost them, and no peer has sent them yet (see concord status)`);
-    return lost > 0 || isUnconfirmed || others || writer.hasLeftOut?.() === true ? EXIT.needsFix : EXIT.done;
+    return lost + changed.length > 0 || isUnconfirmed || others || writer.hasLeftOut?.() === true ? EXIT.needsFix : EXIT.done;
   },
 });
 
@@ -177,6 +183,12 @@ function withoutPrefix(lines: ExportedLines, prefix: string): ExportedLines {
 function keysHidingValues({ bytes }: ExportedLines): string[] {
   if (!bytes.includes('","hidden":')) return [];
   return splitLines(bytes).flatMap((line) => /^\{"key":("(?:[^"\\]|\\.)*"),"hidden":/.exec(line)?.[1] ?? []);
+}
+
+/** As JSON strings. No value can end like this, because its own brace would follow. */
+function keysChangedMeanwhile({ bytes }: ExportedLines): string[] {
+  if (!bytes.includes(',"changed":true}\n')) return [];
+  return splitLines(bytes).flatMap((line) => (line.endsWith(',"changed":true}') ? /^\{"key":("(?:[^"\\]|\\.)*")/.exec(line)![1]! : []));
 }
 
 /** A node exports a key whose value it has lost as `{"key":…,"waiting":true}`. */

@@ -142,8 +142,8 @@ function bindRoutes(deps: AppDeps): (route: Route) => Handler {
   const bodies = createBodies(deps.valueBytesMax);
   const { kv } = keyspace;
   const handlers: Handlers = {
-    store: createStoreRoutes(keyspace, deps.hash, deps.takePairs, bodies),
-    key: createKeyRoutes(keyspace, bodies),
+    store: createStoreRoutes(deps.commands, deps.hash, deps.takePairs, bodies),
+    key: createKeyRoutes(deps.commands, bodies),
     join: createJoinRoute(deps.members, bodies),
     peer: createPeerRoutes(deps.inbox, bodies, deps.access),
     ring: createRingPeerRoutes(ring, bodies),

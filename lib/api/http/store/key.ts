@@ -6,19 +6,20 @@
  * unless the key is agreed.
  */
 import { ConcordError } from "../../../core/errors.ts";
-import { andThen, type Keyspace } from "../../../core/routing/keyspace.ts";
+import { andThen } from "../../../core/routing/keyspace.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import { keyOf, namedHandlers } from "../exchange/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
 import { json } from "../exchange/response.ts";
-import { jsonOfParts, valueParts } from "../exchange/parts.ts";
+import { respondWithKey, valueParts, type Store } from "../exchange/parts.ts";
 import { submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
 import { checkKey } from "../exchange/value.ts";
 import { readValue, tokenIn, ttlMsIn, writeOptions } from "./parameters.ts";
 
-export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies) {
+export function createKeyRoutes(store: Store, bodies: Bodies) {
+  const { keyspace } = store;
   return namedHandlers({
     async create(c) {
       const pair = pairIn(await bodies.text(c));
@@ -44,10 +45,12 @@ export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies) {
     read(c) {
       const key = keyOf(c);
       checkKey(key, 414);
-      return andThen(readValue(keyspace, c, key), (value) => {
-        if (value === undefined) throw missing(key);
-        return jsonOfParts(c, ["{", ...valueParts(value, key), "}"]);
-      });
+      return andThen(readValue(keyspace, c, key), (found) =>
+        respondWithKey(c, store, key, found, (value) => {
+          if (value === undefined) throw missing(key);
+          return { parts: ["{", ...valueParts(value, key), "}"] };
+        }),
+      );
     },
 
     async remove(c) {

@@ -15,7 +15,17 @@ import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing
 import { namedHandlers, type HttpContext } from "../exchange/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
 import { json, JSON_HEADERS } from "../exchange/response.ts";
-import { jsonOfParts, STREAMED_PAGE, streamPages, valueParts, type Page, type Part } from "../exchange/parts.ts";
+import {
+  ELEMENT,
+  partsOfKey,
+  respondWithKey,
+  STREAMED_PAGE,
+  streamPages,
+  valueParts,
+  type Page,
+  type Part,
+  type Store,
+} from "../exchange/parts.ts";
 import { submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
 import { metadataOf } from "../v1/bulk/export.ts";
@@ -34,7 +44,8 @@ const COUNTS_TWICE = "a copy of a counter or a collection would count twice afte
 
 const NOT_FOUND = { error: "Key not found" };
 
-export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promise<string>, takePairs: MergePairs, bodies: Bodies) {
+export function createStoreRoutes(store: Store, hash: () => string | Promise<string>, takePairs: MergePairs, bodies: Bodies) {
+  const { keyspace } = store;
   return namedHandlers({
     // GET /ping
     ping: (c) => json(c, { message: "pong" }),
@@ -58,8 +69,11 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
 
     // GET /store/key
     async readKey(c) {
-      return andThen(readValue(keyspace, c, await keyIn(c, bodies)), (value) =>
-        value === undefined ? json(c, NOT_FOUND, 404) : jsonOfParts(c, ["{", ...valueParts(value), "}"]),
+      const key = await keyIn(c, bodies);
+      return andThen(readValue(keyspace, c, key), (found) =>
+        respondWithKey(c, store, key, found, (value) =>
+          value === undefined ? json(c, NOT_FOUND, 404) : { parts: ["{", ...valueParts(value), "}"] },
+        ),
       );
     },
 
@@ -73,7 +87,7 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
     },
 
     // GET /store
-    readAll: (c) => streamPages(c, JSON_HEADERS, pagesOfPairs(keyspace)),
+    readAll: (c) => streamPages(c, JSON_HEADERS, pagesOfPairs(store)),
 
     // GET /store/hash
     hash: async (c) => json(c, { hash: await hash() }),
@@ -135,17 +149,18 @@ async function keyIn(c: HttpContext, bodies: Bodies): Promise<string> {
 }
 
 /** The whole store as one array. */
-function pagesOfPairs(keyspace: Keyspace): () => MaybePromise<Page> {
-  const nextPage = keyspace.pager({ ...STREAMED_PAGE, atOneRevision: true });
-  let separator = "[";
+function pagesOfPairs(store: Store): () => MaybePromise<Page> {
+  const nextPage = store.keyspace.pager({ ...STREAMED_PAGE, atOneRevision: true });
+  let opening = "[";
   return () =>
     andThen(nextPage(), ({ entries, cursor }) => {
-      const parts: Part[] = [];
-      for (const { key, value } of entries) {
-        parts.push(`${separator}{"key":${JSON.stringify(key)},`, ...valueParts(value), `${metadataOf(value)}}`);
-        separator = ",\n";
-      }
-      if (cursor === undefined) parts.push(separator === "[" ? "[]\n" : "]\n");
+      const parts: Part[] = [opening];
+      opening = "";
+      for (const { key, value } of entries)
+        parts.push(
+          ...partsOfKey(store, key, value, (one) => [ELEMENT, `{"key":${JSON.stringify(key)},`, ...valueParts(one), `${metadataOf(one)}}`]),
+        );
+      if (cursor === undefined) parts.push("]\n");
       return { parts, isLast: cursor === undefined };
     });
 }

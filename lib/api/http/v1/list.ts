@@ -11,7 +11,7 @@ import type { KvRangeOptions, KvValue } from "../../../core/interface/kv.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import type { KeyType } from "../../commands/values.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { isLargeCollection, jsonOfParts, type Part } from "../exchange/parts.ts";
+import { ELEMENT, isLargeCollection, jsonOfParts, partsOfKey, type Part } from "../exchange/parts.ts";
 import { etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
@@ -102,8 +102,13 @@ export function createList({ keyspace, commands }: OperationDeps): Operation {
         const found = listing.entries
           .map(({ key, value }): Listed => ({ key: shown(key), type: commands.values.typeOf(key, value), value }))
           .filter((one) => (type === undefined || one.type === type) && match?.matches(one.key) !== false);
-        const partsOf = (one: Listed): Part[] => entryParts(query.types ? one : { ...one, type: undefined }, values);
-        const entries = found.slice(0, limit).flatMap((one, at) => [at === 0 ? "" : ",\n", ...partsOf(one)]);
+        const entries = found.slice(0, limit).flatMap(({ key, value: listed }) => {
+          const partsOf = (value: KvValue): Part[] => [
+            ELEMENT,
+            ...entryParts({ key, type: query.types ? commands.values.typeOf(base + key, value) : undefined, value }, values),
+          ];
+          return values ? partsOfKey(commands, base + key, listed, partsOf) : partsOf(listed);
+        });
         const next = found.length > limit ? base + found[limit - 1]!.key : listing.cursor;
         const folders = listing.folders?.map(shown);
         const waiting = listing.waiting?.map(shown);

@@ -4,7 +4,7 @@ import { textOfType } from "../../../core/json/text.ts";
 import type { KeyType } from "../../commands/values.ts";
 import { HttpError } from "../../../net/http/errors.ts";
 import { json, respond } from "../exchange/response.ts";
-import { isLargeCollection, jsonOfParts } from "../exchange/parts.ts";
+import { isLargeCollection, respondWithKey } from "../exchange/parts.ts";
 import { etagOf, matchesTag } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
@@ -93,23 +93,24 @@ export function createRead({ keyspace, commands }: OperationDeps): Operation {
       const stored = storedKey(query.db, key);
       const reading = keyspace.reader([stored], { copies: query.r, tokens: [seen], withSiblings: true });
       const kv = reading instanceof Promise ? await reading : reading;
-      const value = kv.get(stored);
-      if (value === undefined) throw new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
-      const typeOf = (one: KvValue): KeyType => commands.values.typeOf(stored, one);
-      const metadata = headersOf(value, typeOf(value));
-      // In this order (RFC 9110, 13.2.2).
-      const ifMatch = headers["if-match"];
-      if (ifMatch !== undefined && !matchesTag(ifMatch, value.tag)) {
-        throw new HttpError(412, "the key's ETag does not match If-Match", { field: "if-match", headers: metadata });
-      }
-      if (matchesTag(headers["if-none-match"], value.tag)) return c.body(null, 304, metadata);
-      if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
-        const list = siblingsText(kv.siblings(stored), query.types ? typeOf : undefined);
-        const about = { key, ...aboutConflict(value) };
-        return json(c, `${JSON.stringify(about).slice(0, -1)},"siblings":[${list}]}`, 300, { ...metadata, "concord-token": about.token });
-      }
-      if (isLargeCollection(value)) return jsonOfParts(c, [value.collection!], { ...metadata, ...SANDBOX_HEADERS });
-      return respond(c, value.value, 200, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
+      return respondWithKey(c, commands, stored, kv.get(stored), (value) => {
+        if (value === undefined) throw new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
+        const typeOf = (one: KvValue): KeyType => commands.values.typeOf(stored, one);
+        const metadata = headersOf(value, typeOf(value));
+        // In this order (RFC 9110, 13.2.2).
+        const ifMatch = headers["if-match"];
+        if (ifMatch !== undefined && !matchesTag(ifMatch, value.tag)) {
+          throw new HttpError(412, "the key's ETag does not match If-Match", { field: "if-match", headers: metadata });
+        }
+        if (matchesTag(headers["if-none-match"], value.tag)) return c.body(null, 304, metadata);
+        if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
+          const list = siblingsText(kv.siblings(stored), query.types ? typeOf : undefined);
+          const about = { key, ...aboutConflict(value) };
+          return json(c, `${JSON.stringify(about).slice(0, -1)},"siblings":[${list}]}`, 300, { ...metadata, "concord-token": about.token });
+        }
+        if (isLargeCollection(value)) return { parts: [value.collection!], headers: { ...metadata, ...SANDBOX_HEADERS } };
+        return respond(c, value.value, 200, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
+      });
     },
   });
 }

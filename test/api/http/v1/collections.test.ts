@@ -9,6 +9,7 @@ import { restore } from "../../../../cmd/commands/restore.ts";
 import { readEvents } from "../../../../lib/client/sdk/watch.ts";
 import { longTest } from "../../../support/long.ts";
 import { connect } from "../../../support/patience.ts";
+import { testInModes } from "../../redis/modes.ts";
 import { connectLines, connectResp } from "../../redis/resp-client.ts";
 import { runCommand, runWithStreams } from "../../../cmd/terminal.ts";
 import { send } from "../../../support/http.ts";
@@ -16,6 +17,7 @@ import { startTestNode, type TestNode } from "../../../support/nodes.ts";
 import { freePort } from "../../../support/ports.ts";
 import { RING, settled, startRing } from "../../../support/rings.ts";
 import { secretFolder } from "../../../support/secrets.ts";
+import { temporaryFolder } from "../../../support/teardown.ts";
 
 /** Together over 256 KiB, from where a collection is streamed. */
 const NAMES = Array.from({ length: 300 }, (_, at) => `${1_000 + at}`.padEnd(1_000, "x"));
@@ -66,6 +68,57 @@ test.serial("a large collection of each type is streamed, and a PUT writes only 
     t.deepEqual([await run(`TYPE ${key}`), node.kv.get(key)?.collection?.count], [`+${key}`, 299]);
     t.regex((await send(node.url, "GET", `/v1/why/${key}`)).json.because, / of 299: /);
   }
+});
+
+/** Moves the last element to the start until it is stopped, so a read that mixes two states lacks one. */
+async function rotate(t: ExecutionContext, port: number, key: string): Promise<() => Promise<void>> {
+  const run = await connectResp(t, port);
+  let isStopped = false;
+  const running = (async () => {
+    while (!isStopped) await run("RPOPLPUSH", key, key);
+  })();
+  return () => {
+    isStopped = true;
+    return running;
+  };
+}
+
+testInModes("a large collection beside a writer shows one state on every route", async (t, { url, port }) => {
+  const elements = Array.from({ length: 3_000 }, (_, at) => `${1_000 + at}`.padEnd(200, "x"));
+  const run = await connectResp(t, port);
+  await run("MSET", "a", "1", "z", "1");
+  await run("RPUSH", "jobs", ...elements);
+  const stop = await rotate(t, port, "jobs");
+  const get = (path: string) => send(url, "GET", path);
+  const jobsIn = (entries: { key: string; value: string[] }[]) => entries.filter(({ key }) => key === "jobs").flatMap(({ value }) => value);
+  const jobsInLines = ({ text }: { text: string }) => jobsIn(JSON.parse(`[${text.trimEnd().replaceAll("\n", ",")}]`));
+  const reads: Record<string, string[]> = {
+    key: (await get("/v1/kv/jobs")).json,
+    "/store/key": (await get("/store/key?key=jobs")).json.value,
+    "/key": (await get("/key/jobs")).json.jobs,
+    "/store": jobsIn((await get("/store")).json),
+    list: jobsIn((await get("/v1/kv?values")).json.entries),
+    read: jobsIn((await send(url, "POST", "/v1/read", { body: '{"keys":["a","jobs","z"]}' })).json.entries),
+    export: jobsInLines(await get("/v1/export")),
+    inParts: jobsInLines(await get("/v1/export?inParts")),
+  };
+  await stop();
+  for (const [route, jobs] of Object.entries(reads)) t.true(jobs.toSorted().join() === elements.join(), `${route} has ${jobs.length}`);
+});
+
+longTest("an export names a collection that is too large for one state, and has changed meanwhile", async (t) => {
+  const { url, port } = await startTestNode(t);
+  const run = await connectResp(t, port);
+  for (let at = 0; at < 70; at++) await run("RPUSH", "jobs", "x".repeat(1_000_000));
+  const file = join(await temporaryFolder(t), "file");
+  const exported = () => runWithStreams(exportCommand, [`--out=${file}`, `--node=${url}`]);
+  t.like(await exported(), { exitCode: 0 });
+  const stop = await rotate(t, port, "jobs");
+  const { exitCode, stderr } = await exported();
+  await stop();
+  t.is(exitCode, 1);
+  t.regex(stderr, /"jobs" may lack members/);
+  t.like(await runCommand(importCommand, [file, "--under=copy/", "--dry-run", `--node=${url}`]), { exitCode: 0 });
 });
 
 test.serial("a watch reports a collection as one key", async (t) => {

@@ -9,11 +9,22 @@ import { isObjectType, textOfBytes } from "../../../../core/collections/member-j
 import { GROUP_MARK } from "../../../../core/data/reserved-keys.ts";
 import type { MemberRange } from "../../../../core/interface/collections.ts";
 import type { KvListing, KvValue } from "../../../../core/interface/kv.ts";
-import { andThen, type Keyspace, type MaybePromise } from "../../../../core/routing/keyspace.ts";
+import { andThen, type MaybePromise } from "../../../../core/routing/keyspace.ts";
 import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import { textOfType } from "../../../../core/json/text.ts";
-import { isLargeCollection, memberLine, STREAMED_PAGE, streamPages, type Page, type Part } from "../../exchange/parts.ts";
+import {
+  fitsReply,
+  isLargeCollection,
+  isReadInChunks,
+  memberLine,
+  partsOfKey,
+  STREAMED_PAGE,
+  streamPages,
+  type Page,
+  type Part,
+  type Store,
+} from "../../exchange/parts.ts";
 import { exactField, expiresIn } from "../../exchange/value.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
@@ -61,6 +72,12 @@ export const exportedLine = v.pipe(
         v.description("How many of the key's conflicting values are left out: those of fields, members, counters and other types."),
       ),
     ),
+    changed: v.optional(
+      v.pipe(
+        v.literal(true),
+        v.description("The collection is too large to read at once, and has changed meanwhile. It may lack members."),
+      ),
+    ),
     waiting: v.optional(
       v.pipe(v.literal(true), v.description("Replaces the value if this node's disk has lost it and no peer has repaired it yet.")),
     ),
@@ -75,7 +92,7 @@ const after = v.pipe(
   v.transform((text) => Buffer.from(text, "base64url").toString("utf8")),
 );
 
-export function createExport({ keyspace }: OperationDeps): Operation {
+export function createExport({ commands }: OperationDeps): Operation {
   return createOperation({
     summary: "Exports keys",
     description:
@@ -92,25 +109,29 @@ export function createExport({ keyspace }: OperationDeps): Operation {
     example: "curl 'localhost:8001/v1/export?prefix=user/'",
     handle(c, { query }) {
       c.env.outgoing.mayPause = true;
-      return streamPages(c, { "content-type": LINES_TYPE }, pagesOfLines(keyspace, query.prefix, query.after, query.inParts));
+      return streamPages(c, { "content-type": LINES_TYPE }, pagesOfLines(commands, query.prefix, query.after, query.inParts));
     },
   });
 }
 
-function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined, inParts: boolean): () => MaybePromise<Page> {
+function pagesOfLines(store: Store, prefix: string, from: string | undefined, inParts: boolean): () => MaybePromise<Page> {
+  const { keyspace } = store;
   const nextPage = keyspace.pager({ prefix, ...(from !== undefined && { after: from }), ...STREAMED_PAGE, atOneRevision: true });
   // Listed values of this node are only valid until the next await.
   return () =>
     andThen(nextPage(), (page) => {
       const conflicting = page.entries.filter(({ value }) => hasSiblingLines(value)).map(({ key }) => key);
       const reading = keyspace.reader(conflicting, { withSiblings: true });
-      return andThen(reading, (reader) => ({ parts: linesOf(page, reader, inParts), isLast: page.cursor === undefined }));
+      return andThen(reading, (reader) => ({ parts: linesOf(store, page, reader, inParts), isLast: page.cursor === undefined }));
     });
 }
 
-function linesOf(page: KvListing, reader: KeyReader, inParts: boolean): Part[] {
-  const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(reader, key, value, inParts) }));
-  for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
+function linesOf(store: Store, page: KvListing, reader: KeyReader, inParts: boolean): Part[] {
+  const lines = page.entries.map(({ key, value }) => ({
+    key,
+    line: partsOfKey(store, key, value, (one) => lineOf(store, one === value ? reader : store.keyspace.kv, key, one, inParts)),
+  }));
+  for (const key of page.waiting ?? []) lines.push({ key, line: [`{"key":${JSON.stringify(key)},"waiting":true}\n`] });
   // A client resumes after the last key that it received, so lost keys must be in order too.
   if (page.waiting !== undefined) lines.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
   return lines.flatMap(({ line }) => line);
@@ -120,25 +141,32 @@ function hasSiblingLines({ siblings, rule, collection }: KvValue): boolean {
   return siblings > 1 && collection === undefined && !isMerge(rule);
 }
 
-function lineOf(reader: KeyReader, key: string, value: KvValue, inParts: boolean): string | Part[] {
+function lineOf(store: Store, reader: Pick<KeyReader, "siblings">, key: string, value: KvValue, inParts: boolean): Part[] {
   const siblings = hasSiblingLines(value) ? reader.siblings(key) : [];
   // A line has no place for a hidden collection, or for other alternatives of a value that merges.
   const values = siblings.filter(({ collection }) => collection === undefined);
   const hidden = hasSiblingLines(value) ? siblings.length - values.length : value.siblings - 1;
   const name = `{"key":${JSON.stringify(key)},${hidden > 0 ? `"hidden":${hidden},` : ""}`;
-  if (isLargeCollection(value) && inParts) return [partLinesOf(name, value)];
-  if (isLargeCollection(value)) return [`${name}"value":`, value.collection!, `${metadataOf(value)}}\n`];
-  if (!hasSiblingLines(value)) return `${name}${membersOf(value)}}\n`;
+  if (isLargeCollection(value)) {
+    const start = inParts ? [partLinesOf(name, value)] : [`${name}"value":`, value.collection!, metadataOf(value)];
+    return [...start, isReadInChunks(store, key, value) && !fitsReply(value) ? checkedEnd(store, key, value.tag) : "}\n"];
+  }
+  if (!hasSiblingLines(value)) return [`${name}${membersOf(value)}}\n`];
   const [shown = value] = values;
   const others = values.slice(1).map((one) => `{${membersOf(one, SIBLING_DEPTH_MAX)}}`);
-  if (others.length === 0) return `${name}${membersOf(shown)}}\n`;
-  return `${name}${membersOf(shown)},"siblings":[${others.join(",")}]}\n`;
+  if (others.length === 0) return [`${name}${membersOf(shown)}}\n`];
+  return [`${name}${membersOf(shown)},"siblings":[${others.join(",")}]}\n`];
+}
+
+/** Runs after the last member was read. Breaking the stream instead would make a large, busy key impossible to export. */
+function* checkedEnd({ keyspace }: Store, key: string, tag: string): Generator<string> {
+  yield keyspace.kv.get(key)?.tag === tag ? "}\n" : ',"changed":true}\n';
 }
 
 /** A line ends with the member that takes it past this size. */
 const PART_CHARS = 128 * 1024;
 
-/** `name`: the start of each line. */
+/** `name`: the start of each line. The caller ends the last one. */
 function partLinesOf(name: string, value: KvValue): Generator<string> {
   // The members are read later, but the other properties of a listed value are only valid now.
   const { rule, expiresInMs, partsExpireInMs, collection } = value;
@@ -148,15 +176,15 @@ function partLinesOf(name: string, value: KvValue): Generator<string> {
   let ttls = new Map<string, number>();
   let chars = 0;
   let earlier = 0;
-  const line = (more: string): string => {
+  const line = (): string => {
     const metadata = metadataOf({ rule, collection, partsExpireInMs: ttls, expiresInMs: earlier === 0 ? expiresInMs : undefined });
-    return `${name}"value":${opening}${texts.join(",")}${closing}${metadata}${earlier === 0 ? "" : `,"continues":${earlier}`}${more}}\n`;
+    return `${name}"value":${opening}${texts.join(",")}${closing}${metadata}${earlier === 0 ? "" : `,"continues":${earlier}`}`;
   };
   return (function* () {
     for (const range of type === "stream" ? GROUPS_FIRST : [{ by: "name" } as const]) {
       for (const member of collection!.members(range)) {
         if (chars >= PART_CHARS) {
-          yield line(',"more":true');
+          yield `${line()},"more":true}\n`;
           earlier += texts.length;
           texts = [];
           ttls = new Map<string, number>();
@@ -168,7 +196,7 @@ function partLinesOf(name: string, value: KvValue): Generator<string> {
         if (ttlMs !== undefined) ttls.set(textOfBytes(member.name), ttlMs);
       }
     }
-    yield line("");
+    yield line();
   })();
 }
 

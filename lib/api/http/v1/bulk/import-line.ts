@@ -42,6 +42,7 @@ type Members = ReadonlyMap<string, string>;
 
 const KNOWN = [
   "hidden",
+  "changed",
   "key",
   "value",
   "contentType",

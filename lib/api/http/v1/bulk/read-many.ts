@@ -7,7 +7,7 @@ import * as v from "valibot";
 import type { KvValue } from "../../../../core/interface/kv.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import { HttpError, httpErrorOf } from "../../../../net/http/errors.ts";
-import { jsonOfParts, type Part } from "../../exchange/parts.ts";
+import { ELEMENT, jsonOfParts, partsOfKey, type Part } from "../../exchange/parts.ts";
 import { checkKey } from "../../exchange/value.ts";
 import { entry, entryParts, entryText, PAGE_BYTES } from "../list.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "../operation.ts";
@@ -74,16 +74,19 @@ export function createReadMany({ keyspace, commands, bodies }: OperationDeps): O
         const value = valueAt(at);
         if (value === undefined) continue;
         bytes += value.approximateBytes ?? value.value.length;
-        if (parts.length > 0) parts.push(",\n");
-        const typeOf = query.types ? (one: KvValue) => commands.values.typeOf(stored[at]!, one) : undefined;
-        const listed = { key: keys[at]!, type: typeOf?.(value), value };
+        const [key, name] = [keys[at]!, stored[at]!];
+        const typeOf = query.types ? (one: KvValue) => commands.values.typeOf(name, one) : undefined;
+        const listed = (one: KvValue) => ({ key, type: typeOf?.(one), value: one });
         if (!siblings || value.siblings === 1) {
-          parts.push(...entryParts(listed, true));
+          parts.push(...partsOfKey(commands, name, value, (one) => [ELEMENT, ...entryParts(listed(one), true)]));
           continue;
         }
-        const values = kv.siblings(stored[at]!);
+        const values = kv.siblings(name);
         bytes += values.reduce((sum, each) => sum + each.value.length, 0);
-        parts.push(`${entryText(listed, true, aboutConflict(value)).slice(0, -1)},"values":[${siblingsText(values, typeOf)}]}`);
+        parts.push(
+          ELEMENT,
+          `${entryText(listed(value), true, aboutConflict(value)).slice(0, -1)},"values":[${siblingsText(values, typeOf)}]}`,
+        );
       }
       const next = at < keys.length ? `,"next":${at}` : "";
       return jsonOfParts(c, ['{"entries":[', ...parts, `]${next}}`]);
