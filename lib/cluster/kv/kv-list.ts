@@ -24,6 +24,7 @@ import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts"
 import { readPastDamage } from "../../core/rows/walk.ts";
 import { show, type ShowOptions } from "./kv-view.ts";
 import type { Store } from "../../core/store/store.ts";
+import { isCoveredBy } from "./collection-keys.ts";
 
 /** The maximum number of keys per page. */
 const LIST_MAX = 10_000;
@@ -89,7 +90,10 @@ export function countKeys(
   const { from, to } = remainingRange(ENTRY, { prefix, start, limit: COUNTED_MAX });
   if (from >= to) return { count: 0, next: undefined };
   const { count, next } = storage.count?.(from, to, COUNTED_MAX) ?? countByReading(storage, from, to);
-  const hidden = count === 0 ? 0 : stores.reduce((sum, store) => sum + store.hidden.countWithin(from, next ?? to), 0);
+  // The range of database 0 encloses the keys of the other databases.
+  const prefixBytes = keyToBytes(prefix);
+  const isCounted = (key: EntryKey): boolean => isCoveredBy(prefixBytes, key);
+  const hidden = count === 0 ? 0 : stores.reduce((sum, store) => sum + store.hidden.countWithin(from, next ?? to, isCounted), 0);
   return { count: Math.max(0, count - hidden), next: next === undefined ? undefined : keyFromBytes(next.slice(ENTRY.length)) };
 }
 

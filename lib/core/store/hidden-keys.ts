@@ -39,10 +39,10 @@ export class HiddenKeys {
   }
 
   /** Within this range of entry rows. */
-  countWithin(from: StorageKey, to: StorageKey): number {
+  countWithin(from: StorageKey, to: StorageKey, isCounted: (key: EntryKey) => boolean): number {
     const [first, end] = [from.slice(ENTRY.length), to.startsWith(ENTRY) ? to.slice(ENTRY.length) : undefined];
     let count = 0;
-    for (const key of this.#keys) if (key >= first && (end === undefined || key < end)) count++;
+    for (const key of this.#keys) if (key >= first && (end === undefined || key < end) && isCounted(key)) count++;
     return count;
   }
 
