@@ -74,3 +74,10 @@ export class ConcordError extends Error {
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new Error(`broken invariant: ${message}`);
 }
+
+/** No key of the cluster can be served through this node now, as opposed to the keys of one partition or of etcd. */
+export class NoPrimaryError extends ConcordError {
+  constructor(message: string) {
+    super("unavailable", message);
+  }
+}

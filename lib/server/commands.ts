@@ -52,6 +52,7 @@ export function createCommands(deps: CommandsDeps): Commands {
     keyspace,
     reserve: node.reservations.reserve,
     replication: node.replication,
+    hasRivalWriters: () => node.primary === undefined && node.replica.membership.peers().length > 0,
     policies,
     valueBytesMax,
     nowMs,

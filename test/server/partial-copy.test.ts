@@ -151,9 +151,9 @@ test("a new node whose cluster has never answered calls no key missing, until on
   await until("an answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node, hub]);
 });
 
-for (const [mode, options, cause] of [
-  ["a primary", { primary: true, failoverMs: 300 }, /has never answered; check --join/],
-  ["a ring", RING, /no layout table yet/],
+for (const [mode, options, cause, word] of [
+  ["a primary", { primary: true, failoverMs: 300 }, /has never answered; check --join/, "CLUSTERDOWN"],
+  ["a ring", RING, /no layout table yet/, "UNAVAILABLE"],
 ] as const)
   longTest(`with ${mode}, a new node whose cluster has never answered calls no key missing`, async (t) => {
     const port = await freePort();
@@ -161,7 +161,7 @@ for (const [mode, options, cause] of [
     const [missing, lock] = await Promise.all([send(node.url, "GET", "/v1/kv/lock"), node.command("SET lock me NX").catch(String)]);
     t.is(missing.status, 503);
     t.regex(missing.json.detail, cause);
-    t.not(lock, "OK");
+    t.regex(lock, new RegExp(`\\b${word} `));
     t.is((await send(node.url, "GET", "/readyz")).status, 503);
     const first = await startTimedNode(t, { ...options, port });
     await until("an answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node, first]);

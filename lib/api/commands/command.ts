@@ -54,6 +54,8 @@ export interface CommandContext {
   readonly client: Requester;
   readonly onBulkDeletion?: ((deletion: BulkDeletion) => void) | undefined;
   readonly valueBytesMax: number;
+  /** Whether other nodes may accept writes of this node's keys at the same time. */
+  readonly hasRivalWriters: () => boolean;
   readonly isInScript?: boolean;
   /** Commands about the node that scripts may call. The Redis server adds them, because it has the figures. */
   readonly nodeCommands: Map<string, Command>;
@@ -98,6 +100,8 @@ export interface Blocking {
    * a transaction cannot wait, and any other caller could leave unnoticed and lose the element.
    */
   pop(store: CommandContext, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply>;
+  /** By key: the deadline of a collection that a pop has lately emptied. It applies again if the members are put back. */
+  readonly deadlines: Map<string, number>;
   /** Has every client look at its keys again, because they may have moved. */
   recheck(): void;
   /** Call when a node polls for its results again. Its clients may have been passed over meanwhile. */

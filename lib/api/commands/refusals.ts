@@ -46,8 +46,8 @@ const LIMITS: readonly (readonly [limit: string, errors: RegExp, advice: string]
   ["list-position", /were inserted at this place/, "LINSERT was repeated too often at one place. Copy the list to renumber it"],
   [
     "name-length",
-    /(?:channel|pattern|client) (?:is|are) limited|can subscribe to at most|takes too long to match|a consumer can have at most/,
-    "a channel, pattern, group or consumer had too long a name, or a client too many subscriptions. Use shorter or fewer",
+    /(?:channel|pattern|client|lexical bound) (?:is|are) limited|can subscribe to at most|takes too long to match|a consumer can have at most/,
+    "a channel, pattern, group, consumer or lexical bound was too long, or a client had too many subscriptions. Use shorter or fewer",
   ],
   ["database", /no database is selected/, "the client's SELECT had failed. Use a database from 0 to 15"],
   [

@@ -2,7 +2,7 @@
  * Reply types, and their encoding in RESP2 and RESP3. Every client supports RESP2. RESP3 is selected with HELLO 3, and adds types for null,
  * maps and sets.
  */
-import { ConcordError, type ErrorCode } from "../../core/errors.ts";
+import { ConcordError, NoPrimaryError, type ErrorCode } from "../../core/errors.ts";
 import { CollectionError, type CollectionErrorReason } from "../../core/interface/collections.ts";
 import { StillCopyingError } from "../../core/routing/first-copy.ts";
 
@@ -92,7 +92,7 @@ const ERROR_PREFIXES: { readonly [code in ErrorCode]?: string } = {
   stopping: "LOADING",
   "too-few-copies": "NOREPLICAS",
   elsewhere: "TRYAGAIN",
-  unavailable: "CLUSTERDOWN",
+  unavailable: "UNAVAILABLE",
   "unknown-outcome": "UNKNOWN",
   "cross-slot": "CROSSSLOT",
 };
@@ -122,6 +122,8 @@ const COLLECTION_ERRORS: { readonly [reason in CollectionErrorReason]?: string }
 export function toCommandError(error: unknown): CommandError | undefined {
   if (error instanceof CommandError) return error;
   if (error instanceof StillCopyingError) return new CommandError(`LOADING ${error.message}`);
+  // go-redis sends a whole pipeline again if its first reply has this word, so no later command of the pipeline may have run.
+  if (error instanceof NoPrimaryError) return new CommandError(`CLUSTERDOWN ${error.message}`);
   if (error instanceof CollectionError) return new CommandError(COLLECTION_ERRORS[error.reason] ?? `ERR ${error.message}`);
   return error instanceof ConcordError ? new CommandError(`${ERROR_PREFIXES[error.code] ?? "ERR"} ${error.message}`) : undefined;
 }

@@ -43,6 +43,7 @@ export interface RunnerDeps extends Pick<CommandContext, "onBulkDeletion"> {
   readonly reserve?: Reserve;
   /** Without it, WAIT counts no peers. */
   readonly replication?: Replication | undefined;
+  readonly hasRivalWriters?: () => boolean;
   readonly policies: Policies;
   /** By default the largest value that any node accepts. */
   readonly valueBytesMax?: number;
@@ -73,6 +74,7 @@ export function createCommandRunner({
   keyspace = new Keyspace(kv),
   reserve,
   replication,
+  hasRivalWriters = () => false,
   policies,
   valueBytesMax = 8 * 1024 * 1024,
   nowMs,
@@ -90,7 +92,7 @@ export function createCommandRunner({
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
     ...{ values, transactions: new Transactions(backend, nextTurn), cursors: new Cursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs, pause: new ClientPause() },
-    ...{ valueBytesMax, nodeCommands: new Map(), onBulkDeletion, refusals: new Refusals(nowMs, log) },
+    ...{ valueBytesMax, hasRivalWriters, nodeCommands: new Map(), onBulkDeletion, refusals: new Refusals(nowMs, log) },
   };
   return {
     store,

@@ -34,7 +34,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: ONE_KEY,
     about: "Returns the value of a key",
-    run: ({ values }, [key]) => read(values.kv.get(keyOf(key!))),
+    run: (store, [key]) => get(store, key!),
   },
   {
     name: "SET",
@@ -70,7 +70,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     run: (store, [key, value]) =>
       changeKey(store, key!, (current, name) => ({
         write: store.values.stringWrite(key!, value!),
-        reply: readToChange(store, name, current),
+        reply: read(store, name, current),
       })),
   },
   {
@@ -83,7 +83,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     run: (store, [key]) =>
       changeKey(store, key!, (current, name) => ({
         write: { kind: "delete", key: name },
-        reply: readToChange(store, name, current),
+        reply: read(store, name, current),
       })),
   },
   {
@@ -103,13 +103,14 @@ export const STRING_COMMANDS: readonly Command[] = [
     keys: ALL_KEYS,
     about: "Returns the values of several keys",
     run: (store, keys) =>
-      readInTurns(store, keys, function* ({ values }) {
+      readInTurns(store, keys, function* (view) {
         const budget = new ReplyBudget();
         const effort = new Effort();
         const replies: Reply[] = [];
         for (const key of keys) {
-          const value = values.kv.get(keyOf(key));
-          const bytes = isOrdered(value) ? null : read(value, budget);
+          const name = keyOf(key);
+          const value = view.values.kv.get(name);
+          const bytes = value === undefined || !isString(view, name, value) ? null : read(view, name, value, budget);
           replies.push(bytes);
           if (effort.spend(bytes?.length) || value?.collection !== undefined) yield;
         }
@@ -147,7 +148,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: ONE_KEY,
     about: "Returns the length of a value in bytes",
-    run: ({ values }, [key]) => (read(values.kv.get(keyOf(key!))) ?? EMPTY).length,
+    run: (store, [key]) => (get(store, key!) ?? EMPTY).length,
   },
   {
     name: "GETRANGE",
@@ -156,8 +157,8 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: ONE_KEY,
     about: "Returns a substring; both offsets are inclusive, and negative ones count from the end",
-    run({ values }, [key, start, end]) {
-      const bytes = read(values.kv.get(keyOf(key!))) ?? EMPTY;
+    run(store, [key, start, end]) {
+      const bytes = get(store, key!) ?? EMPTY;
       const from = parseInteger(start!);
       const to = parseInteger(end!);
       const indexOf = (at: number): number => (at < 0 ? Math.max(0, bytes.length + at) : at);
@@ -177,7 +178,7 @@ export const STRING_COMMANDS: readonly Command[] = [
       if (start + part!.length > store.valueBytesMax)
         throw new CommandError(`ERR string exceeds maximum allowed size: a value is limited to ${store.valueBytesMax} bytes (--max-value)`);
       return changeKey(store, key!, (current, name) => {
-        const before = readToChange(store, name, current) ?? EMPTY;
+        const before = read(store, name, current) ?? EMPTY;
         if (part!.length === 0) return { reply: before.length };
         const whole = Buffer.alloc(Math.max(before.length, start + part!.length));
         whole.set(before);
@@ -195,7 +196,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     about: "Appends to a value",
     run: (store, [key, more]) =>
       changeKey(store, key!, (current, name) => {
-        const whole = Buffer.concat([readToChange(store, name, current) ?? EMPTY, more!]);
+        const whole = Buffer.concat([read(store, name, current) ?? EMPTY, more!]);
         return { write: { ...store.values.stringWrite(key!, whole), ...keepTtl(current) }, reply: whole.length };
       }),
   },
@@ -204,26 +205,26 @@ export const STRING_COMMANDS: readonly Command[] = [
 const ABSENT: Condition = { kind: "absent" };
 const PRESENT: Condition = { kind: "present" };
 
-function isOrdered(value: KvValue | undefined): boolean {
-  return value?.collection !== undefined && !canBeWhole(value.collection.type);
+/** Under the merge policies `fields` and `union`, SET stores JSON that becomes a hash or a set. It still reads as that text. */
+function isString({ values }: CommandContext, key: string, value: KvValue): boolean {
+  const kind = values.kindOf(key, value);
+  return kind === "string" || (canBeWhole(kind) && ["fields", "union"].includes(values.policyOf(key)));
 }
 
-/** A hash or a set reads as its JSON text, as over HTTP. */
-function read(value: KvValue | undefined, budget?: ReplyBudget): Uint8Array | null {
-  if (isOrdered(value)) throw wrongType();
+function read(store: CommandContext, key: string, value: KvValue | undefined, budget?: ReplyBudget): Uint8Array | null {
   if (value === undefined) return null;
+  if (!isString(store, key, value)) {
+    if (store.values.unlessEmpty(key, value) === undefined) return null;
+    throw wrongType();
+  }
   // One string value is always within the budget.
   if (budget !== undefined || value.collection !== undefined) (budget ?? new ReplyBudget()).spendOnValue(value);
   return bytesOf(value);
 }
 
-/**
- * Rejects a string command on a hash or a set, unless the key's merge policy gave it that type. Under such a policy SET stores JSON too.
- */
-function readToChange({ values }: CommandContext, key: string, value: KvValue | undefined): Uint8Array | null {
-  if (value !== undefined && values.kindOf(key, value) !== "string" && !["fields", "union"].includes(values.policyOf(key)))
-    throw wrongType();
-  return read(value);
+function get(store: CommandContext, arg: Buffer): Uint8Array | null {
+  const key = keyOf(arg);
+  return read(store, key, store.values.kv.get(key));
 }
 
 async function setWithoutOptions({ values }: CommandContext, key: Buffer, value: Buffer): Promise<Reply> {
@@ -271,7 +272,7 @@ async function setWithOptions(store: CommandContext, args: readonly Buffer[]): P
   if (!returnsOld && !keepsTtl) return (await wasWritten(values.kv, [{ ...write, condition }])) ? OK : null;
   return changeKey(store, key, (current, name) => {
     const isMet = condition === undefined || (condition === PRESENT) === (current !== undefined);
-    const reply = returnsOld ? readToChange(store, name, current) : isMet ? OK : null;
+    const reply = returnsOld ? read(store, name, current) : isMet ? OK : null;
     return { write: isMet ? { ...write, ...(keepsTtl ? keepTtl(current) : {}) } : undefined, reply };
   });
 }
@@ -297,7 +298,7 @@ function getAndTouch(store: CommandContext, [key, option, time]: readonly Buffer
   if (ttlMs !== undefined && Number(String(time)) <= 0) throw new CommandError("ERR invalid expire time in 'getex' command");
   return changeKey(store, key!, (current, name) => {
     const isUnchanged = current === undefined || option === undefined || (persists && current.expiresInMs === undefined);
-    return { write: isUnchanged ? undefined : expiring(name, ttlMs), reply: readToChange(store, name, current) };
+    return { write: isUnchanged ? undefined : expiring(name, ttlMs), reply: read(store, name, current) };
   });
 }
 

@@ -9,7 +9,7 @@ import { CALLER, type Caller } from "./caller.ts";
 import { untilAborted } from "./until-aborted.ts";
 
 /** Transient errors. They become UNAVAILABLE, so that the client retries or tries another node. */
-const TRANSIENT = /^(LOADING|BUSY|MISCONF|CLUSTERDOWN|TRYAGAIN) /;
+const TRANSIENT = /^(LOADING|BUSY|MISCONF|CLUSTERDOWN|TRYAGAIN|UNAVAILABLE) /;
 
 /** Authorises and runs one command. Both schemas of the service use it. */
 export function createCommandCall({ commands }: GrpcDeps) {

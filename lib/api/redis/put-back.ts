@@ -1,6 +1,7 @@
 /** Returns popped members to their key, for a client that has left while the reply waited for a majority or came from another node. */
 import { THIS_PROCESS } from "../../core/interface/requester.ts";
 import { optionName, runRouted, type CommandContext } from "../commands/command.ts";
+import { restoreDeadline } from "../commands/collections/pops.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import { argumentsIn } from "../commands/databases.ts";
 import { Double, NULL_ARRAY, type Reply } from "../commands/reply.ts";
@@ -18,6 +19,9 @@ export async function putBack(store: CommandContext, name: string, args: readonl
   const [key, ...words] = (reply.flat(2) as (Buffer | Double)[]).map((word) => Buffer.from(word instanceof Double ? word.text : word));
   // Reversed, a list's elements return in their order, and each score comes before its name.
   // The client's own write could be refused as too old.
-  await runRouted({ ...store, client: THIS_PROCESS }, undo, argumentsIn(store.database, undo, [key!, ...words.reverse()]));
+  const own = { ...store, client: THIS_PROCESS };
+  const stored = argumentsIn(store.database, undo, [key!, ...words.reverse()]);
+  await runRouted(own, undo, stored);
+  await restoreDeadline(own, stored[0]!, undo.name === "ZADD" ? words.length / 2 : words.length);
   return NULL_ARRAY;
 }

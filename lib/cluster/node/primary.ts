@@ -1,5 +1,5 @@
 /** Implements `Primary` over the replica's state: it turns changes of that state into promises and calls of listeners. */
-import { ConcordError } from "../../core/errors.ts";
+import { ConcordError, NoPrimaryError } from "../../core/errors.ts";
 import type { WriteResult } from "../../core/interface/output.ts";
 import type { Primary, PrimaryNode, PrimaryOptions, PrimaryRoute, PrimaryStatus } from "../../core/interface/primary.ts";
 import type { Clock } from "../../core/ports.ts";
@@ -131,7 +131,7 @@ export class NodePrimary implements Primary {
       if (route === "wait" && !this.#isStopped && this.#nowMs < deadlineMs) continue;
       this.#unrouted.delete(waiter);
       if (route !== "wait") waiter.resolve();
-      else waiter.reject(this.#isStopped ? stopping() : new ConcordError("unavailable", "no primary is in reach; nothing was done"));
+      else waiter.reject(this.#isStopped ? stopping() : new NoPrimaryError("no primary is in reach; nothing was done"));
     }
     if (current === this.#reported.current && route === this.#reported.route && whyCutOff === this.#reported.whyCutOff) return;
     this.#reported = { current, route, whyCutOff };

@@ -11,7 +11,7 @@ import { ConcordError } from "../errors.ts";
 import type { CollectionType } from "../interface/collections.ts";
 
 /** Names that share this many bytes are ordered by their hashes. */
-const NAME_BYTES_INLINE = 192;
+export const NAME_BYTES_INLINE = 192;
 
 /** Sorts after every id and sort key. */
 export const END = "\u0100";

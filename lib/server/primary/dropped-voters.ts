@@ -3,7 +3,7 @@
  * gets no data, so it would serve old values and accept writes that no majority has seen.
  */
 import type { Membership } from "../../cluster/membership/membership.ts";
-import { ConcordError } from "../../core/errors.ts";
+import { NoPrimaryError } from "../../core/errors.ts";
 import type { KeyRouter, Source } from "../../core/interface/remote.ts";
 import type { VoterRecord } from "../../core/interface/voters.ts";
 import type { Log } from "../../core/ports.ts";
@@ -24,7 +24,7 @@ const REFUSAL =
   "this node was started with --voters=none, but a peer still has voters. Restart it with the cluster's --voters=NAMES. " +
   "To turn voters off, stop all nodes before you start any with --voters=none";
 
-const refuse = (): Promise<never> => Promise.reject(new ConcordError("unavailable", REFUSAL));
+const refuse = (): Promise<never> => Promise.reject(new NoPrimaryError(REFUSAL));
 const REFUSING: Source = { read: refuse, write: refuse, list: refuse, count: refuse, conflicts: refuse, why: refuse, holders: refuse };
 
 export function guardDroppedVoters(membership: Membership, dropped: DroppedRecord | undefined, log: Log): DroppedGuard {

@@ -3,7 +3,7 @@ import { NOT_JOINED } from "../../cluster/maintenance/filling.ts";
 import { SLOW_FACTOR } from "../../cluster/primary/peer.ts";
 import type { Peer, Replica } from "../../cluster/replica/replica.ts";
 import type { Partition } from "../../core/data/placement.ts";
-import { ConcordError } from "../../core/errors.ts";
+import { ConcordError, NoPrimaryError } from "../../core/errors.ts";
 import type { Primary, PrimaryNode } from "../../core/interface/primary.ts";
 import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
@@ -91,7 +91,7 @@ export class PrimaryServers implements Servers {
     const { primary, onStall } = this.#deps;
     if (this.#isDraining) throw new ConcordError("stopping", "this node is stopping; ask another one");
     const refusal = refusalOf(primary);
-    if (refusal !== undefined) throw new ConcordError("unavailable", refusal);
+    if (refusal !== undefined) throw new NoPrimaryError(refusal);
     const verdict = wait.verdict(primary.options.failoverMs + TAKEOVER_MS, this.#servedMs);
     if (verdict === "no-primary") throw unavailable(this.#deps, wait.failure);
     if (verdict === "slow-primary") throw new ConcordError("overloaded", TOO_SLOW);
@@ -167,10 +167,9 @@ export class PrimaryServers implements Servers {
 function unavailable({ primary, replica }: PrimaryServersDeps, failure: Error | undefined): ConcordError {
   const { current } = primary;
   const { waitsFor } = primary.status();
-  if (waitsFor !== undefined)
-    return new ConcordError("unavailable", `this node waits for ${waitsFor}, the last primary; see concord status`);
-  if (current === undefined && replica.members.awaitsFirstAnswer) return new ConcordError("unavailable", `${NOT_JOINED}; check --join`);
-  if (current === undefined) return new ConcordError("unavailable", "the cluster has no primary at present; see concord status");
+  if (waitsFor !== undefined) return new NoPrimaryError(`this node waits for ${waitsFor}, the last primary; see concord status`);
+  if (current === undefined && replica.members.awaitsFirstAnswer) return new NoPrimaryError(`${NOT_JOINED}; check --join`);
+  if (current === undefined) return new NoPrimaryError("the cluster has no primary at present; see concord status");
   const why = failure?.message ?? "it is taking over";
-  return new ConcordError("unavailable", `the primary, ${current.name} at ${current.address}, does not serve this node (${why})`);
+  return new NoPrimaryError(`the primary, ${current.name} at ${current.address}, does not serve this node (${why})`);
 }

@@ -88,7 +88,7 @@ test.serial("a new node serves no key until it has learnt the prefixes, also aft
     const node = await startTestNode(t, { ...restarted, join: [other.address] });
     await node.ready;
     for (const line of ["SET lock:job B NX PX 900000", "GET lock:job", "KEYS *"])
-      for (const one of [node, other]) t.regex(await one.command(line), /CLUSTERDOWN .*until it has learnt which of them are agreed/);
+      for (const one of [node, other]) t.regex(await one.command(line), /UNAVAILABLE .*until it has learnt which of them are agreed/);
     return node;
   };
   await (await start()).stop();
@@ -97,7 +97,7 @@ test.serial("a new node serves no key until it has learnt the prefixes, also aft
 
   const back = await startTestNode(t, old);
   await until("a peer has sent the list", async () => (await node.command("SET plain 1")) === "OK", [node, other, back]);
-  t.regex(await node.command("SET lock:job B NX"), /CLUSTERDOWN/);
+  t.regex(await node.command("SET lock:job B NX"), /UNAVAILABLE/);
   proxy.heal();
   await untilActive(t, [node]);
   t.is(await node.command("SET lock:job B NX"), "(nil)");

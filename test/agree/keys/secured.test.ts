@@ -50,7 +50,7 @@ test("a client certificate is sent, and without one the node says why it cannot 
   const { paths, agree } = await startWithTls(t, true);
   await useKeys(t, { ...agree, certFile: paths.cert, keyFile: paths.key });
   const stranger = await startTestNode(t, { agree, merge });
-  t.regex(await stranger.command("GET lock:a"), /CLUSTERDOWN.*certificate/s);
+  t.regex(await stranger.command("GET lock:a"), /UNAVAILABLE.*certificate/s);
 });
 
 test("a client certificate needs attention a month before it expires", async (t) => {

@@ -1,6 +1,7 @@
 /** Blocking pops over real sockets, and the group commit of pops. */
 import { once } from "node:events";
 import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import test, { type ExecutionContext } from "ava";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { NULL_ARRAY } from "../../../lib/api/commands/reply.ts";
@@ -11,6 +12,7 @@ import { Policies } from "../../../lib/core/policy/names.ts";
 import { createDrivenNode, createHeldStorage, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { createDouble, routerOver } from "../../support/remote-double.ts";
+import { testInModes } from "./modes.ts";
 import { connectLines, type SendLine } from "./resp-client.ts";
 
 async function untilBlocked(t: ExecutionContext, send: SendLine, clients: number): Promise<void> {
@@ -112,6 +114,23 @@ for (const code of ["stopping", "elsewhere"] as const)
     const { reply, left } = await abortDuringCommit(t, new ConcordError(code, "refused"));
     t.deepEqual([(reply as Buffer[]).join(), left], ["q,a,b", "c"]);
   });
+
+testInModes("members that are put back keep the deadline of the key that they had emptied", async (t, { port }) => {
+  const send = await connectLines(t, port);
+  await send("SELECT 2");
+  for (const [fill, pop] of [
+    ["RPUSH KEY a", "BLPOP KEY 0"],
+    ["ZADD KEY 1 a 2 b", "BZMPOP 0 1 KEY MIN COUNT 2"],
+  ] as const)
+    // On a ring, some of these keys are at other nodes.
+    for (const key of ["a", "b", "c", "d", "e", "f"])
+      for (const hasTtl of [true, false]) {
+        for (const line of ["DEL KEY", fill, ...(hasTtl ? ["EXPIRE KEY 90000"] : [])]) await send(line.replace("KEY", key));
+        const socket = connect(port, "127.0.0.1").end(`SELECT 2\r\n${pop.replace("KEY", key)}\r\n`);
+        const wasDelivered = (await text(socket)).includes("\r\na\r\n");
+        t.regex(await send(`TTL ${key}`), wasDelivered ? /^:-2$/ : hasTtl ? /^:(?:89\d{3}|90000)$/ : /^:-1$/, `${pop} of ${key}`);
+      }
+});
 
 test("each element goes to exactly one of many clients, while pushes go on", async (t) => {
   const { port } = await startTestNode(t);

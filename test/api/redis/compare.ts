@@ -59,10 +59,7 @@ const READ_BACK: Step = {
     ...["l", "m"].map((key) => ["LRANGE", key, "0", "-1"]),
     ...["z", "y"].map((key) => ["ZRANGE", key, "0", "-1", "WITHSCORES"]),
     ...["x", "y"].map((key) => ["XINFO", "STREAM", key, "FULL", "COUNT", "0"]),
-    ...["15", "1", "0"].flatMap((database) => [
-      ["SELECT", database],
-      ["KEYS", "*"],
-    ]),
+    ...["15", "1", "0"].flatMap((database) => [["SELECT", database], ["KEYS", "*"], ["DBSIZE"]]),
   ],
 };
 

@@ -4,9 +4,19 @@
  */
 import { isSame, type Mismatch } from "./compare.ts";
 import type { Words } from "./random-commands.ts";
-import { itemsOf, type Resp } from "./resp-client.ts";
+import type { Resp } from "./resp-client.ts";
+
+export type ClusterKind =
+  | "a node with peers"
+  | "a node whose peer is down"
+  | "a follower"
+  | "voters"
+  | "a ring, with one tag"
+  | "a ring, without tags";
 
 export interface Difference {
+  /** Set if only these clusters force the difference. It excuses nothing elsewhere. */
+  readonly onlyIn?: readonly ClusterKind[];
   /** Commands separated by semicolons; at least one gets a different reply. Omitted if a single default node cannot show the difference. */
   readonly example?: string;
   /** Omitted if the random programs never hit this difference. */
@@ -49,16 +59,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
       return isClientError(redis);
     },
   },
-  "collections as text": {
-    example: "HSET h f 1; GET h",
-    explains: ({ words, redis, node }) => {
-      if (words[0] === "MGET")
-        return itemsOf(node).every(
-          (item, i) => item === itemsOf(redis)[i] || (matches(itemsOf(redis)[i]!, /^nil/) && matches(item, /^\$[[{]/)),
-        );
-      return /^(?:GET|STRLEN|GETRANGE)$/.test(words[0]!) && errorCode(redis) === "WRONGTYPE" && errorCode(node) === undefined;
-    },
-  },
+  "lexical bounds": { example: `ZLEXCOUNT z - [${"a".repeat(193)}` },
   "key length": { example: `SET ${"\xff".repeat(255)} 1` },
   "member order": {},
   patterns: {
@@ -128,7 +129,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "scan cursors": { example: `MSET ${[..."abcdefghijklmnopqrst"].join(" 1 ")} 1; SCAN 18446744073709551615` },
   "script protocol": { example: "EVAL redis.setresp(3) 0" },
   "script library": { example: "EVAL return(type(redis.breakpoint)) 0" },
-  "script integers": { example: "EVAL return(_G.string.format('%d',2^40)) 0" },
+  "script integers": { example: "EVAL return(loadstring(\"return('%d'):format(2^40)\")()) 0" },
   // These need timing, several connections, several nodes or a flag.
   "message order": {},
   "key events": {},
@@ -142,7 +143,20 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "concurrent field increments": {},
   "replica count": {},
   "expired keys": {},
-  "stream ids": {},
+  "stream ids": {
+    onlyIn: ["a node with peers", "a node whose peer is down", "a ring, with one tag", "a ring, without tags"],
+    explains: ({ words, redis, node }) => {
+      const [expected, actual] = [redis, node].map((reply) => (typeof reply === "string" ? reply.split("-") : []));
+      const skipped = Number(actual![1]) - Number(expected![1]);
+      return words[0] === "XADD" && words.includes("*") && expected![0] === actual![0] && skipped > 0 && skipped < 65_536;
+    },
+    changesState: true,
+  },
+  "keys in different slots": {
+    onlyIn: ["a ring, without tags"],
+    explains: ({ node }) => errorCode(node) === "CROSSSLOT",
+    changesState: true,
+  },
   "blocked clients": {},
   "large changes": {},
   "large replies": {},

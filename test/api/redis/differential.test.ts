@@ -5,15 +5,19 @@ import test, { type ExecutionContext } from "ava";
 import * as fc from "fast-check";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { BINARY_KEY_BYTES } from "../../../lib/core/data/binary-keys.ts";
+import { startSteadyVoters, startWithPrimary } from "../../server/primary/support.ts";
 import { ageWithEachBatch, MANY_RESTARTS } from "../../support/aging.ts";
-import { startTestNode } from "../../support/nodes.ts";
+import { send as request } from "../../support/http.ts";
+import { longTest } from "../../support/long.ts";
+import { startCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { SEED, holds } from "../../support/property.ts";
+import { startRing } from "../../support/rings.ts";
 import { countInSmallSteps } from "../../support/small-steps.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { findMismatches, startRedisServer } from "./compare.ts";
-import { DIFFERENCES } from "./differences.ts";
+import { DIFFERENCES, type ClusterKind } from "./differences.ts";
 import { SAMPLES } from "./growth-samples.ts";
-import { anyBinaryProgram, anyGroupProgram, anyOrderedProgram, anyProgram, anyStreamProgram, type Step } from "./random-commands.ts";
+import { anyBinaryProgram, anyGroupProgram, anyOrderedProgram, anyProgram, anyStreamProgram, KEYS, type Step } from "./random-commands.ts";
 import { connectResp, itemsOf, type Send } from "./resp-client.ts";
 import { detailsOf } from "../../support/property-details.ts";
 
@@ -30,9 +34,10 @@ async function startBoth(t: ExecutionContext, options = {}): Promise<(protocol?:
 }
 
 /** Throws at the first mismatch that is not documented. */
-async function assertSame(redis: Send, node: Send, program: readonly Step[]): Promise<void> {
+async function assertSame(redis: Send, node: Send, program: readonly Step[], cluster?: ClusterKind): Promise<void> {
+  const known = Object.values(DIFFERENCES).filter(({ onlyIn }) => onlyIn === undefined || onlyIn.includes(cluster!));
   for (const mismatch of await findMismatches(redis, node, program)) {
-    const difference = Object.values(DIFFERENCES).find(({ explains }) => explains?.(mismatch));
+    const difference = known.find(({ explains }) => explains?.(mismatch));
     assert.ok(difference, `undocumented difference: ${JSON.stringify({ ...mismatch, earlier: undefined })}`);
     if (difference.changesState === true) return;
   }
@@ -173,6 +178,10 @@ const CORNER_CASES = [
   "SELECT 1; RPUSH \xff x y z; EVAL return{KEYS[1],redis.call('LPOP',KEYS[1]),redis.call('KEYS','*')} 1 \xff; BLPOP \xfe \xff 0; RANDOMKEY; SCAN 0",
   "RPUSH l \xff \xfe; MSET w\xff 2 w\xfe 1; HSET \x80\xfe f x; SORT l BY w* GET \x80*->f GET #; SORT l ALPHA STORE \xfd; LRANGE \xfd 0 -1",
   "HSET h \xff 1 \xfe 2 \xef\xbf\xbd 3; HSCAN h 0 MATCH \xff*; HSCAN h 0 MATCH \xef\xbf\xbd; XADD \xff 1 f 1; XREAD STREAMS \xff 0",
+  "EVAL return{_G.string.format('%d',2^40),rawget(_G,'string').format('%d',2^40),_G.redis.call('INCRBY','a',2^50+1)} 0",
+  "EVAL return(_G.nothing) 0; EVAL _G.fresh=1 0; EVAL setmetatable(_G,{}) 0; EVAL return(_G._G.KEYS) 1 a; EVAL return{KEYS,ARGV} 1 a 2; EVAL return{KEYS,ARGV} 0",
+  `ZADD z 0 ${"a".repeat(192)} 0 ${"a".repeat(192)}b 0 ${"a".repeat(192)}c 0 b; ZREMRANGEBYLEX z (${"a".repeat(192)} (b`,
+  "HSET h f 1; SADD s 1; SET a 1; MGET h s a; GET h; STRLEN s; GETRANGE h 0 -1",
   "AUTH default secret; AUTH secret",
   "HMSET h f 1; APPEND h x; SETRANGE h 0 x; GETSET h x; GETDEL h; GETEX h; SET h x GET",
   "SET a 1 NX NX; GETEX a EX 0; SET a 2 EXAT 0; EXPIRE a 100000 NX NX; COPY a b REPLACE DB 0; SMOVE s a x",
@@ -184,6 +193,65 @@ test("corner cases get the same replies", async (t) => {
     const [redis, node] = await connect(protocol);
     for (const text of CORNER_CASES) await t.notThrowsAsync(assertSame(redis, node, programOf(text)), text);
   }
+});
+
+/** The nodes that the client uses in turn. Of three nodes of a ring, two hold a tag's keys, and the third forwards. */
+const CLUSTERS: Readonly<Record<ClusterKind, (t: ExecutionContext) => Promise<readonly TestNode[]>>> = {
+  "a node with peers": async (t) => (await startCluster(t, 2)).slice(0, 1),
+  // What was deleted or has expired then stays on the disk, hidden.
+  "a node whose peer is down": async (t) => {
+    const nodes = await startCluster(t, 2);
+    await until("the nodes have met", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
+    await nodes.pop()!.stop();
+    return nodes;
+  },
+  "a follower": async (t) => (await startWithPrimary(t, 2)).slice(1),
+  voters: async (t) => (await startSteadyVoters(t)).slice(0, 2),
+  "a ring, with one tag": (t) => startRing(t, 3),
+  "a ring, without tags": async (t) => (await startRing(t, 3)).slice(0, 1),
+};
+
+/** A ring runs a script where its declared keys are, and the random scripts declare none. */
+function withOneTag(send: Send): Send {
+  return (...words) => {
+    const tagged = words.map((word) => ([...KEYS, "p", "q"].includes(word) ? `{tag}${word}` : word));
+    return send(...(words[0] === "EVAL" && words[2] === "0" ? tagged.toSpliced(2, 1, "1", "{tag}") : tagged));
+  };
+}
+
+/** A script that uses keys of several tags fails, or reads whatever copies its node happens to hold. */
+function withoutScripts(program: readonly Step[]): Step[] {
+  return program.map((step) => (step.kind === "script" ? { kind: "plain", commands: step.commands } : step));
+}
+
+for (const [cluster, start] of Object.entries(CLUSTERS) as [ClusterKind, (typeof CLUSTERS)[ClusterKind]][])
+  test.serial(`random programs get the same replies from ${cluster}`, async (t) => {
+    const [redisPort, nodes] = await Promise.all([startRedisServer(t), start(t)]);
+    const programs = fc.oneof(anyProgram, anyOrderedProgram, anyStreamProgram, anyGroupProgram, anyBinaryProgram);
+    for (const [at, { port }] of nodes.entries()) {
+      const both = [await connectResp(t, redisPort), await connectResp(t, port)];
+      for (const send of both) await send("HELLO", at % 2 === 0 ? "3" : "2");
+      const [redis, node] = (cluster === "a ring, with one tag" ? both.map(withOneTag) : both) as [Send, Send];
+      const property = fc.asyncProperty(programs, (program) =>
+        assertSame(redis, node, cluster === "a ring, without tags" ? withoutScripts(program) : program, cluster),
+      );
+      await holds(t, property, { seed: SEED + at, numRuns: Math.ceil(RUNS / nodes.length), plugins: [fc.unbiased()] });
+    }
+  });
+
+// Tags would change what the corner cases are about.
+for (const cluster of ["a node with peers", "a follower", "voters", "a ring, without tags"] as const)
+  longTest(`corner cases get the same replies from ${cluster}`, async (t) => {
+    const [redisPort, nodes] = await Promise.all([startRedisServer(t), CLUSTERS[cluster](t)]);
+    const [redis, node] = [await connectResp(t, redisPort), await connectResp(t, nodes.at(-1)!.port)];
+    for (const text of CORNER_CASES) await t.notThrowsAsync(assertSame(redis, node, programOf(text), cluster), text);
+  });
+
+test("a count of database 0 ignores what is hidden in other databases", async (t) => {
+  const [{ port, url }] = (await CLUSTERS["a node whose peer is down"](t)) as [TestNode];
+  const node = await connectResp(t, port);
+  for (const words of programOf("SET a 1; SELECT 1; INCR b; DEL b")[0]!.commands) await node(...words);
+  t.like((await request(url, "GET", "/v1/count")).json, { count: 1 });
 });
 
 test("shard channels get the same replies", async (t) => {

@@ -35,9 +35,9 @@ async function startWithPrimary(
   const sends = await Promise.all(nodes.map(({ port }) => connectLines(t, port)));
   let port = 0;
   const isSettled = async (): Promise<boolean> => {
-    const infos = await Promise.all(sends.map((send) => send("INFO sentinel")));
+    const infos = await Promise.all(sends.map((send) => send("SENTINEL GET-MASTER-ADDR-BY-NAME jobs")));
     const quorums = await Promise.all(sends.map((send) => send("SENTINEL CKQUORUM jobs")));
-    port = Number(/status=ok,address=localhost:(\d+)/.exec(infos[0]!)?.[1]);
+    port = Number(/\$localhost \$(\d+)/.exec(infos[0]!)?.[1]);
     const roles = await Promise.all(sends.map((send) => send("INFO replication")));
     const hasPrimary = roles.some((role) => role.includes("concord_role:primary"));
     return hasPrimary && new Set(infos).size === 1 && quorums.every((quorum) => quorum.startsWith(`+OK ${count} `));
@@ -252,6 +252,8 @@ test.serial("the Sentinel port calls itself what a real Sentinel does, and serve
   ] as const;
   for (const [line, part] of parts)
     t.deepEqual((await own(line)).match(part)?.toSorted(), (await real(line)).match(part)!.toSorted(), line);
+  t.regex(await own("INFO sentinel"), /sentinel_masters:1.*status=ok/s);
+  t.notRegex(await (await connectLines(t, node!.port))("INFO"), /# Sentinel/);
   t.regex(await own("INFO server"), new RegExp(`tcp_port:${node!.sentinelPort}\r`));
   t.notRegex(await own("COMMAND LIST"), /\$set\b/i);
   t.regex(await (await connectLines(t, node!.port))("INFO server"), /redis_mode:standalone/);

@@ -12,7 +12,7 @@ import { Policies } from "../../../lib/core/policy/names.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { holds } from "../../support/property.ts";
 import { createDouble, routerOver, startRoutedNode } from "../../support/remote-double.ts";
-import { findMismatches, type Mismatch } from "../redis/compare.ts";
+import { findMismatches } from "../redis/compare.ts";
 import { DIFFERENCES } from "../redis/differences.ts";
 import { anyProgram } from "../redis/random-commands.ts";
 import { connectResp, itemsOf, type Resp, type Send } from "../redis/resp-client.ts";
@@ -26,20 +26,6 @@ function shown(reply: Resp): string {
   return typeof reply === "string" ? reply : `[${reply.items.map(shown).join(" ")}]`;
 }
 
-/** The JSON text of an agreed hash or set lists its members by name, and a node's own store lists them in the order of writing. */
-function isMemberOrder({ words, redis, node, earlier }: Mismatch): boolean {
-  const [expected, actual] = [shown(redis), shown(node)];
-  if (words[0] === "GETRANGE") return expected.length === actual.length && earlier.some(([[name]]) => /^(?:H|SADD)/.test(name!));
-  const wasCounted = earlier.some(([[name]]) => name!.startsWith("HINCRBY"));
-  const charactersOf = (text: string): string => (wasCounted ? withoutQuotedNumbers(text) : text).split("").sort().join();
-  return /^M?GET$/.test(words[0]!) && /\$[[{]/.test(expected) && charactersOf(expected) === charactersOf(actual);
-}
-
-/** A node's own store keeps an incremented field a counter, so any number that is set there later is a JSON number too. */
-function withoutQuotedNumbers(json: string): string {
-  return json.replaceAll(/:"(-?\d{16}|-?\d+\.\d+)"/g, ":$1");
-}
-
 for (const kind of ["agreed", "ring"] as const) {
   test(`random programs get the same replies from a source of the kind "${kind}" as from a node's own store`, async (t) => {
     const double = createDouble((await startTestNode(t)).kv, kind);
@@ -50,7 +36,7 @@ for (const kind of ["agreed", "ring"] as const) {
       for (const mismatch of await findMismatches(expected, actual, program)) {
         // A command on a snapshot runs as a transaction, and may word an error as it does there.
         const isWording = kind === "agreed" && DIFFERENCES["error text"]!.explains!(mismatch);
-        assert.ok(isWording || (kind === "agreed" && isMemberOrder(mismatch)), JSON.stringify({ ...mismatch, earlier: undefined }));
+        assert.ok(isWording, JSON.stringify({ ...mismatch, earlier: undefined }));
       }
     });
     await holds(t, property, { numRuns: 25, plugins: [fc.unbiased()] });
@@ -192,7 +178,7 @@ for (const [key, holder] of [
     t.deepEqual(await pipeline(send, `SET ${key} first; SET ${key} second; GET ${key}`), ["+OK", "+OK", "$second"]);
   });
 
-  test(`a lost answer for ${key} is UNKNOWN and not repeated, and a missing source is CLUSTERDOWN`, async (t) => {
+  test(`a lost answer for ${key} is UNKNOWN and not repeated, and a missing source is UNAVAILABLE`, async (t) => {
     const { node, [holder]: double } = await startRoutedNode(t);
     const send = await connectResp(t, node.port);
     double.losesAnswers = true;
@@ -201,7 +187,7 @@ for (const [key, holder] of [
     t.is(await send("GET", key), "$2");
     double.isDown = true;
     for (const line of [`GET ${key}`, `SET ${key} 1`, `MGET a ${key}`, `EXISTS ${key}`, `WATCH ${key}`, "SCAN 0", "DBSIZE", "KEYS *"])
-      t.regex((await pipeline(send, line))[0]!, /^-CLUSTERDOWN (member e1|node x1) /, line);
+      t.regex((await pipeline(send, line))[0]!, /^-UNAVAILABLE (member e1|node x1) /, line);
     t.regex((await pipeline(send, `DEL a ${key}`))[0]!, /^-UNKNOWN .*split/);
     t.is(await send("SET", "a", "1"), "+OK");
   });
@@ -211,7 +197,7 @@ test("writers that wait for their turn fail together when the source is missing"
   const { node, agreed } = await startRoutedNode(t);
   agreed.isDown = true;
   const replies = await Promise.all(Array.from({ length: 5 }, () => node.command("INCR lock:n")));
-  t.deepEqual(new Set(replies), new Set(["Error: CLUSTERDOWN member e1 does not answer"]));
+  t.deepEqual(new Set(replies), new Set(["Error: UNAVAILABLE member e1 does not answer"]));
   t.deepEqual(agreed.calls, ["read"]);
   agreed.isDown = false;
   t.is(await node.command("INCR lock:n"), "(integer) 1");

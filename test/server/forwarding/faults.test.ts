@@ -47,7 +47,7 @@ test.serial("one holder is enough; with none, the answer is a 503 that names the
     t.regex(text, /no complete copy in reach; the holders are node[23] at \S+ \(down\), node[23] at/);
   }
   const redis = await connectLines(t, node.port);
-  t.regex(await redis(`GET ${key}`), /^-CLUSTERDOWN .*node2/);
+  t.regex(await redis(`GET ${key}`), /^-UNAVAILABLE .*node2/);
   t.regex(await redis("CLUSTER INFO"), /cluster_state:ok.*cluster_slots_fail:[1-9]/s);
   const own = tagWhere((tag) => isHolder(node, tag));
   t.is(await redis(`SET ${own}a 1`), "+OK");

@@ -65,7 +65,6 @@ test.serial("a follower that is cut off ends what waits, refuses what comes, and
   t.is(await ask("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster"), "nil *");
   t.regex(await ask("SENTINEL MASTERS"), /s_down,o_down/);
   for (const word of ["MASTER", "CKQUORUM", "FAILOVER"]) t.regex(await ask(`SENTINEL ${word} mymaster`), /^-NOQUORUM .*no majority/);
-  t.regex(await ask("INFO sentinel"), /status=odown/);
   t.like(await send(url, "POST", "/backup"), { status: 200 });
 
   heal();

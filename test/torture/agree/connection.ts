@@ -65,7 +65,7 @@ export class Connection {
       this.#redis?.disconnect();
       this.#redis = undefined;
       const { name, message } = error as Error;
-      if (!isSent || /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|MISCONF|READONLY) /.test(message)) throw new NotApplied(message);
+      if (!isSent || /^(CLUSTERDOWN|UNAVAILABLE|TRYAGAIN|LOADING|BUSY|MISCONF|READONLY) /.test(message)) throw new NotApplied(message);
       throw name !== "ReplyError" || message.startsWith("UNKNOWN ") ? new Unknown(message) : error;
     }
   }

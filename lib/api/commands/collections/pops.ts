@@ -3,13 +3,16 @@
  * nodes may pop the same element before either has received the other's removal.
  */
 import { MEMBER_CHANGES_MAX, type CollectionMember } from "../../../core/interface/collections.ts";
+import { THIS_PROCESS } from "../../../core/interface/requester.ts";
 import {
   MANY,
   NO_KEYS,
   ONE_KEY,
   TWO_KEYS,
   countedKeys,
+  expiring,
   optionName,
+  runRouted,
   syntaxError,
   type Command,
   type Pop,
@@ -18,6 +21,8 @@ import {
 } from "../command.ts";
 import { clientKey } from "../databases.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
+import { changeKey } from "../transactions/atomic.ts";
+import { keyOf } from "../values.ts";
 import { inTurns } from "../../../runtime/turns.ts";
 import { popFirst } from "./blocking.ts";
 import { visit, walkFromEnd } from "./bounded.ts";
@@ -77,15 +82,54 @@ function popFrom(
     draft.pops.note(key);
     const room = new ReplyRoom(draft);
     const members: CollectionMember[] = [];
-    const walk = walkFromEnd(readCollection(draft, type, key), end === "right", Math.min(count, MEMBER_CHANGES_MAX));
+    const collection = readCollection(draft, type, key);
+    const walk = walkFromEnd(collection, end === "right", Math.min(count, MEMBER_CHANGES_MAX));
     const add = (member: CollectionMember): boolean => room.admits(wordsOf(type, member)) && members.push(member) > 0;
     await inTurns(visit(walk, add));
+    if (members.length === collection.count) noteDeadline(draft, key);
     if (members.length > 0) await writeMembers(draft, type, key, removalsOf(members));
-    const putBack = (store: CommandContext): Promise<unknown> =>
-      writeMembers(store, type, key, type === "zset" ? additionsOf(members) : pushesOf(end, members.map(({ value }) => value).reverse()));
+    const putBack = async (store: CommandContext): Promise<void> => {
+      const additions = type === "zset" ? additionsOf(members) : pushesOf(end, members.map(({ value }) => value).reverse());
+      await writeMembers(store, type, key, additions);
+      await restoreDeadline({ ...store, client: THIS_PROCESS }, key, members.length);
+    };
     return { reply: replyOf(members, clientKey(key)), putBack };
   };
   return { type, keys, take };
+}
+
+/** More than the clients whose replies can be on their way. */
+const DEADLINES_MAX = 16_384;
+
+function noteDeadline({ values, blocking: { deadlines } }: CommandContext, key: Buffer): void {
+  const name = keyOf(key);
+  const expiresAtMs = values.kv.get(name)?.expiresAtMs ?? 0;
+  deadlines.delete(name);
+  if (expiresAtMs !== 0) deadlines.set(name, expiresAtMs);
+  if (deadlines.size > DEADLINES_MAX) deadlines.delete(deadlines.keys().next().value!);
+}
+
+/** Only nodes send this command. The node that has popped the members knows the deadline, and the reply does not carry it. */
+export const RESTORE_DEADLINE: Command = {
+  ...describe(["RESTORE-DEADLINE", "key count", [2, 2], "Gives members that were put back the deadline that their key had"]),
+  effect: "change",
+  keys: ONE_KEY,
+  run: (store, [key, count]) =>
+    changeKey(store, key!, (current, name) => {
+      const expiresAtMs = store.blocking.deadlines.get(name);
+      // Members that another client has added meanwhile must not expire.
+      if (expiresAtMs === undefined || current?.expiresAtMs !== 0 || current.collection?.count !== parseIndex(count!)) return { reply: 0 };
+      return { write: expiring(name, expiresAtMs - store.nowMs()), reply: 1 };
+    }),
+};
+
+/** Call this after `count` members were put back. It never rejects, because they are stored either way. */
+export async function restoreDeadline(store: CommandContext, key: Buffer, count: number): Promise<void> {
+  try {
+    await runRouted(store, RESTORE_DEADLINE, [key, Buffer.from(String(count))]);
+  } catch {
+    // The key has moved, or its node is stopping. It keeps its members longer.
+  }
 }
 
 function wordsOf(type: Type, member: CollectionMember): readonly Reply[] {

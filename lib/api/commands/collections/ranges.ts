@@ -1,4 +1,5 @@
 /** Sorted-set commands for ranges by rank, score and name. */
+import { NAME_BYTES_INLINE } from "../../../core/collections/ids.ts";
 import type { Bound, MemberRange } from "../../../core/interface/collections.ts";
 import { MANY, TWO_KEYS, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError } from "../reply.ts";
@@ -126,5 +127,7 @@ function nameBound(arg: Buffer): Bound<Uint8Array> | undefined {
   if (arg.length === 1 && (arg[0] === PLUS || arg[0] === MINUS)) return undefined;
   if (arg[0] !== EXCLUSIVE && arg[0] !== INCLUSIVE)
     throw new CommandError("ERR min or max not valid string range item: it starts with ( or [, or is - or +");
+  if (arg.length - 1 > NAME_BYTES_INLINE)
+    throw new CommandError(`ERR a lexical bound is limited to ${NAME_BYTES_INLINE} bytes, because members are ordered only by that many`);
   return { at: arg.subarray(1), isExclusive: arg[0] === EXCLUSIVE };
 }

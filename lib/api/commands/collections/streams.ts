@@ -123,12 +123,12 @@ function add(args: Args): Decide {
   const idAfter = given && parseNewId(given);
   if (idAfter === undefined || fields.length === 0 || fields.length % 2 !== 0)
     throw new CommandError(`ERR wrong number of arguments for 'xadd' command: XADD ${ADD_USAGE}`);
-  return async ({ unbounded }, _, { nowMs }) => {
+  return async ({ unbounded }, _, store) => {
     const stream = new Stream(unbounded);
     if (!mayCreate && !stream.exists) return { reply: null };
     if (stream.lastId === STREAM_ID_MAX)
       throw new CommandError("ERR The stream has exhausted the last possible ID, unable to add more items");
-    const id = idAfter(stream.lastId, nowMs());
+    const id = idAfter(stream.lastId, store);
     if (id <= stream.lastId) throw new CommandError("ERR The ID specified in XADD is equal or smaller than the target stream top item");
     const addition = additionOfRecord(id, fields, suffixOf(Math.floor(Math.random() * 2 ** 32)));
     const removals = trimming === undefined ? [] : stream.removalOf(await trimmed(stream, trimming, addition), "trim");
@@ -136,13 +136,21 @@ function add(args: Args): Decide {
   };
 }
 
+/**
+ * Two nodes that add a record in the same millisecond would choose the same id, so each skips a random count of sequence numbers. A node's
+ * own high bits would be exact, but some clients parse a sequence number as a double.
+ */
+const SEQUENCE_SKIP_MAX = 65_535;
+
 /** Parses `*`, `<ms>-*` or an id. */
-function parseNewId(arg: Buffer): (lastId: StreamId, nowMs: number) => StreamId {
+function parseNewId(arg: Buffer): (lastId: StreamId, store: CommandContext) => StreamId {
   const text = arg.toString("latin1");
   if (text === "*")
-    return (lastId, nowMs) => {
-      const now = streamId(BigInt(Math.floor(nowMs)), 0n);
-      return now > lastId ? now : lastId + 1n;
+    return (lastId, { nowMs, hasRivalWriters }) => {
+      const now = streamId(BigInt(Math.floor(nowMs())), 0n);
+      const next = now > lastId ? now : lastId + 1n;
+      const skipped = hasRivalWriters() ? next + BigInt(Math.round(Math.random() * SEQUENCE_SKIP_MAX)) : next;
+      return skipped > STREAM_ID_MAX ? next : skipped;
     };
   if (/^\d\d*-\*$/.test(text)) {
     const first = parseId(arg.subarray(0, -2));

@@ -3,6 +3,7 @@ import { ConcordError } from "../../../core/errors.ts";
 import { ElsewhereError } from "../../../core/routing/spread.ts";
 import { collect, type Steps } from "../../../core/steps.ts";
 import { CHANGE_MEMBERS, EDIT_MEMBERS, READ_MEMBERS } from "../collections/member-requests.ts";
+import { RESTORE_DEADLINE } from "../collections/pops.ts";
 import { checkArity, keysOf, type CommandContext } from "../command.ts";
 import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
@@ -14,7 +15,7 @@ import { decodeForwarded, encodeForwardedReply, MISSING_SCRIPT, type Forwarded }
 import { errorReplyOf, runInOrder, type Piped } from "./in-order.ts";
 
 const BETWEEN_NODES = new Map(
-  [WAIT_AT_HOLDER, WATCH_AT_HOLDER, READ_MEMBERS, CHANGE_MEMBERS, EDIT_MEMBERS].map((command) => [command.name, command]),
+  [WAIT_AT_HOLDER, WATCH_AT_HOLDER, RESTORE_DEADLINE, READ_MEMBERS, CHANGE_MEMBERS, EDIT_MEMBERS].map((command) => [command.name, command]),
 );
 
 /** Rejects with `elsewhere`, having written nothing, if this node does not store the keys. */

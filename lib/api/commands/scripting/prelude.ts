@@ -9,7 +9,7 @@ import { WIDE_LIBRARIES } from "./libraries.ts";
 import { FAILED_EARLIER, MESSAGE_BYTES_MAX } from "./messages.ts";
 
 /** The locals that the prelude passes to a script, in order. */
-export const LOCALS = "redis, server, string, struct, cjson, cmsgpack, tonumber, pcall, xpcall, __receiver, __ignored";
+export const LOCALS = "redis, server, string, struct, cjson, cmsgpack, tonumber, pcall, xpcall, __receiver, __ignored, __globals";
 
 const DEPTH_MAX = 32;
 
@@ -224,6 +224,14 @@ local function refill(target, source)
   for i = 1, #source do target[i] = source[i] end
 end
 
+-- Returns a _G through which a script reaches the same replacements as through its locals (source.ts).
+local function globals(replaced)
+  local own = extend(_G, replaced)
+  own._G = own
+  -- The engine's own table raises the errors for an unknown or a new name.
+  return setmetatable(own, { __index = _G, __newindex = function(_, name, value) _G[name] = value end, __metatable = false })
+end
+
 local function run(id, code, seed, keys, args)
   compiled[id] = compiled[id] or assert(loadstring(code, "@user_script"))
   math.randomseed(seed)
@@ -233,10 +241,7 @@ local function run(id, code, seed, keys, args)
   local json, msgpack = extend(cjson, { encode = encodeJson }), extend(cmsgpack, { pack = packMessage })
   local structs = { pack = packStruct, unpack = unpackStruct, size = sizeOfStruct }
   local own = extend(api, {})
-  local ok, result = pcall(compiled[id], own, own, strings, structs, json, msgpack, wideTonumber, protectedCall, handledCall, receiver, ignored)
-  refill(KEYS, {})
-  refill(ARGV, {})
-  return ok, result
+  return pcall(compiled[id], own, own, strings, structs, json, msgpack, wideTonumber, protectedCall, handledCall, receiver, ignored, globals)
 end
 
 -- Lua 5.1 does not collect when memory runs out, so the next script must not inherit garbage or a stopped collector.
@@ -252,6 +257,9 @@ local function serve(job)
   if not ok and not errorIn(result) then error("ERR " .. tostring(result), 0) end
   bytes, words, count = 0, {}, 0
   local fits, problem = pcall(emitReply, result, 1)
+  -- Only now, because the result may be one of these tables.
+  refill(KEYS, {})
+  refill(ARGV, {})
   if not fits then return problem end
   redis.pcall(secret, "done", unpack(words, 1, count))
   words = nil

@@ -7,6 +7,12 @@ type Insertion = [at: number, text: string];
 /** With one of these, a script can catch the error of a command. */
 const CATCHING = new Set(["pcall", "xpcall", "coroutine", "load", "loadstring", "getfenv", "setfenv", "newproxy", "_G"]);
 
+/** The fields of a Lua table with the prelude's replacements for globals. */
+const REPLACED = LOCALS.split(", ")
+  .filter((name) => !name.startsWith("__"))
+  .map((name) => `${name} = ${name}`)
+  .join(", ");
+
 /** Parsing a larger script would take much time and memory. */
 const REWRITTEN_BYTES_MAX = 1024 * 1024;
 
@@ -14,7 +20,8 @@ const REWRITTEN_BYTES_MAX = 1024 * 1024;
 export function toCode(source: string): string {
   const insertions = [...receiversIn(source), ...ignoredCallsIn(source)].sort(([a], [b]) => a - b);
   const pieces = insertions.map(([at, text], i) => text + source.slice(at, insertions[i + 1]?.[0]));
-  return `local ${LOCALS} = ...; return (function(...) ${source.slice(0, insertions[0]?.[0])}${pieces.join("")}\nend)()`;
+  const globals = /\b_G\b/.test(source) ? `local _G = __globals({ ${REPLACED} }); ` : "";
+  return `local ${LOCALS} = ...; ${globals}return (function(...) ${source.slice(0, insertions[0]?.[0])}${pieces.join("")}\nend)()`;
 }
 
 /** Rewrites `x:format(…)` as `__receiver(x):format(…)`, so that it handles 64-bit integers like `string.format`. */

@@ -210,9 +210,9 @@ export function replicationInfo(session: ConnectionContext): Fields {
   };
 }
 
-/** Undefined without a primary. */
-export function sentinelInfo({ about: { sentinel }, localAddress }: ConnectionContext): Fields | undefined {
-  if (sentinel === undefined) return undefined;
+/** Only on the Sentinel port. Ray takes a server with this section for a pure Sentinel, and crashes. */
+export function sentinelInfo({ about: { sentinel, mode }, localAddress }: ConnectionContext): Fields | undefined {
+  if (sentinel === undefined || mode !== "sentinel") return undefined;
   const { name, topology } = sentinel;
   const state = `status=${topology.master.isUp ? "ok" : "odown"},address=${addressOf(topology.master, localAddress).join(":")}`;
   const counts = `slaves=${listedReplicas(topology).length},sentinels=${1 + otherSentinels(topology).length}`;
