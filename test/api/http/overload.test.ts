@@ -149,22 +149,25 @@ function readWhile(url: string, method: string, path: string, body: string, mean
   });
 }
 
-test.serial("a long response to a fast reader lets other clients in: it includes what they write after it has begun", async (t) => {
-  const { kv, url, port } = await startTestNode(t);
-  const run = await connectResp(t, port);
-  const names = Array.from({ length: 1_000 }, (_, at) => `${1_000 + at}`.padEnd(900, "x"));
-  await run("SADD", "set", ...names);
-  await kv.write(names.map((name) => ({ key: `t${name}`, value: Buffer.from("1") })));
-  const requests = [
-    ...["/store/key?key=set", "/key/set", "/v1/kv/set", "/v1/kv?prefix=set&values=true"].map((path) => ["GET", path, "", "SADD set"]),
-    ["POST", "/v1/read", '{"keys":["set"]}', "SADD set"],
-    ...["/store", "/v1/export"].flatMap((path) => ["SADD set", "INCR"].map((command) => ["GET", path, "", command])),
-  ] as [method: string, path: string, body: string, command: string][];
-  for (const [at, [method, path, body, command]] of requests.entries()) {
-    const text = await readWhile(url, method, path, body, () => run(...command.split(" "), `z-late${at}`));
-    t.true(text.includes(`"z-late${at}"`), `${path}: ${command}`);
-  }
-});
+test.serial(
+  "a long response to a fast reader lets other clients in: it includes the keys that they write meanwhile, and no member",
+  async (t) => {
+    const { kv, url, port } = await startTestNode(t);
+    const run = await connectResp(t, port);
+    const names = Array.from({ length: 1_000 }, (_, at) => `${1_000 + at}`.padEnd(900, "x"));
+    await run("SADD", "set", ...names);
+    await kv.write(names.map((name) => ({ key: `t${name}`, value: Buffer.from("1") })));
+    const requests = [
+      ...["/store/key?key=set", "/key/set", "/v1/kv/set", "/v1/kv?prefix=set&values=true"].map((path) => ["GET", path, "", "SADD set"]),
+      ["POST", "/v1/read", '{"keys":["set"]}', "SADD set"],
+      ...["/store", "/v1/export"].flatMap((path) => ["SADD set", "INCR"].map((command) => ["GET", path, "", command])),
+    ] as [method: string, path: string, body: string, command: string][];
+    for (const [at, [method, path, body, command]] of requests.entries()) {
+      const text = await readWhile(url, method, path, body, () => run(...command.split(" "), `z-late${at}`));
+      t.is(text.includes(`"z-late${at}"`), command === "INCR", `${path}: ${command}`);
+    }
+  },
+);
 
 test.serial("POST /v1/read ends its page after a large value, however often the key is repeated", async (t) => {
   const { kv, url } = await startTestNode(t);

@@ -118,6 +118,7 @@ for (const code of ["stopping", "elsewhere"] as const)
 testInModes("members that are put back keep the deadline of the key that they had emptied", async (t, { port }) => {
   const send = await connectLines(t, port);
   await send("SELECT 2");
+  let putBack = 0;
   for (const [fill, pop] of [
     ["RPUSH KEY a", "BLPOP KEY 0"],
     ["ZADD KEY 1 a 2 b", "BZMPOP 0 1 KEY MIN COUNT 2"],
@@ -128,8 +129,10 @@ testInModes("members that are put back keep the deadline of the key that they ha
         for (const line of ["DEL KEY", fill, ...(hasTtl ? ["EXPIRE KEY 90000"] : [])]) await send(line.replace("KEY", key));
         const socket = connect(port, "127.0.0.1").end(`SELECT 2\r\n${pop.replace("KEY", key)}\r\n`);
         const wasDelivered = (await text(socket)).includes("\r\na\r\n");
+        if (hasTtl && !wasDelivered) putBack++;
         t.regex(await send(`TTL ${key}`), wasDelivered ? /^:-2$/ : hasTtl ? /^:(?:89\d{3}|90000)$/ : /^:-1$/, `${pop} of ${key}`);
       }
+  t.log(`${putBack} pops of keys with a deadline were not delivered`);
 });
 
 test("each element goes to exactly one of many clients, while pushes go on", async (t) => {

@@ -37,7 +37,11 @@ async function startStore(t: ExecutionContext) {
       return Reflect.get(target, field);
     };
     const pop: Blocking["pop"] = (context, one, ...rest) => store.blocking.pop(context, new Proxy<typeof one>(one, { get: look }), ...rest);
-    const own = { groups: store.groups.forClient(), client: { ...THIS_PROCESS, signal: gone.signal }, blocking: { pop } as Blocking };
+    const own = {
+      groups: store.groups.forClient(),
+      client: { ...THIS_PROCESS, signal: gone.signal },
+      blocking: { pop, deadlines: store.blocking.deadlines } as Blocking,
+    };
     const words = args.map((word) => Buffer.from(word));
     const reply = Promise.resolve().then(() => COMMANDS.get(name!)!.run({ ...store, ...own }, words));
     reply.catch(() => undefined);
