@@ -79,8 +79,8 @@ test("a client that has gone takes nothing, also with commands behind its pop", 
   if (!socket.closed) await once(socket, "close");
 });
 
-/** Ends the wait of a pop of "a" and "b" during its commit. From then on, writes get the refusal. */
-async function abortDuringCommit(t: ExecutionContext, refusal?: ConcordError) {
+/** Ends the wait of a pop of the first of "a", "b" and "c" during its commit. From then on, writes get the refusal. */
+async function abortDuringCommit(t: ExecutionContext, refusal?: ConcordError, count = 2) {
   const storage = createHeldStorage();
   const node = createDrivenNode("a", { storage });
   await flushMicrotasks();
@@ -94,19 +94,22 @@ async function abortDuringCommit(t: ExecutionContext, refusal?: ConcordError) {
   await flushMicrotasks();
   await storage.release();
   await pushed;
-  const args = "0 1 q LEFT COUNT 2".split(" ").map((word) => Buffer.from(word));
+  const expiring = runner.run("EXPIRE", ["q", "90000"], THIS_PROCESS);
+  await flushMicrotasks();
+  await storage.release();
+  await expiring;
+  const args = `0 1 q LEFT COUNT ${count}`.split(" ").map((word) => Buffer.from(word));
   const popped = COMMANDS.get("BLMPOP")!.run({ ...runner.store, client: { ...THIS_PROCESS, signal: gone.signal } }, args);
   await flushMicrotasks();
   t.is(storage.waiting, 1);
   gone.abort();
   await storage.stopHolding();
-  return { reply: await popped, left: ((await runner.run("LRANGE", ["q", "0", "-1"], THIS_PROCESS)) as Buffer[]).join() };
+  const reply = await popped;
+  return { reply, hasTtl: Number(await runner.run("TTL", ["q"], THIS_PROCESS)) > 0, left: ((await runner.run("LRANGE", ["q", "0", "-1"], THIS_PROCESS)) as Buffer[]).join() };
 }
 
-test("a pop whose client leaves during the commit is put back", async (t) => {
-  const { reply, left } = await abortDuringCommit(t);
-  t.is(reply, NULL_ARRAY);
-  t.is(left, "a,b,c");
+test("a pop whose client leaves during the commit is put back, with the deadline of its list", async (t) => {
+  for (const count of [2, 3]) t.deepEqual(await abortDuringCommit(t, undefined, count), { reply: NULL_ARRAY, hasTtl: true, left: "a,b,c" });
 });
 
 for (const code of ["stopping", "elsewhere"] as const)
@@ -118,7 +121,6 @@ for (const code of ["stopping", "elsewhere"] as const)
 testInModes("members that are put back keep the deadline of the key that they had emptied", async (t, { port }) => {
   const send = await connectLines(t, port);
   await send("SELECT 2");
-  let putBack = 0;
   for (const [fill, pop] of [
     ["RPUSH KEY a", "BLPOP KEY 0"],
     ["ZADD KEY 1 a 2 b", "BZMPOP 0 1 KEY MIN COUNT 2"],
@@ -129,10 +131,8 @@ testInModes("members that are put back keep the deadline of the key that they ha
         for (const line of ["DEL KEY", fill, ...(hasTtl ? ["EXPIRE KEY 90000"] : [])]) await send(line.replace("KEY", key));
         const socket = connect(port, "127.0.0.1").end(`SELECT 2\r\n${pop.replace("KEY", key)}\r\n`);
         const wasDelivered = (await text(socket)).includes("\r\na\r\n");
-        if (hasTtl && !wasDelivered) putBack++;
         t.regex(await send(`TTL ${key}`), wasDelivered ? /^:-2$/ : hasTtl ? /^:(?:89\d{3}|90000)$/ : /^:-1$/, `${pop} of ${key}`);
       }
-  t.log(`${putBack} pops of keys with a deadline were not delivered`);
 });
 
 test("each element goes to exactly one of many clients, while pushes go on", async (t) => {
