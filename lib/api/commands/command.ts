@@ -100,7 +100,7 @@ export interface Blocking {
    * a transaction cannot wait, and any other caller could leave unnoticed and lose the element.
    */
   pop(store: CommandContext, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply>;
-  /** By key: the deadline of a collection that a pop has lately emptied. It applies again if the members are put back. */
+  /** By key: the ms that a collection had left when a pop emptied it, for members that are put back. A step of the time cannot end them. */
   readonly deadlines: Map<string, number>;
   /** Has every client look at its keys again, because they may have moved. */
   recheck(): void;

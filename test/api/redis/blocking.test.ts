@@ -105,7 +105,11 @@ async function abortDuringCommit(t: ExecutionContext, refusal?: ConcordError, co
   gone.abort();
   await storage.stopHolding();
   const reply = await popped;
-  return { reply, hasTtl: Number(await runner.run("TTL", ["q"], THIS_PROCESS)) > 0, left: ((await runner.run("LRANGE", ["q", "0", "-1"], THIS_PROCESS)) as Buffer[]).join() };
+  return {
+    reply,
+    hasTtl: Number(await runner.run("TTL", ["q"], THIS_PROCESS)) > 0,
+    left: ((await runner.run("LRANGE", ["q", "0", "-1"], THIS_PROCESS)) as Buffer[]).join(),
+  };
 }
 
 test("a pop whose client leaves during the commit is put back, with the deadline of its list", async (t) => {

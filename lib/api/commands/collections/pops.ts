@@ -103,9 +103,9 @@ const DEADLINES_MAX = 16_384;
 
 function noteDeadline({ values, blocking: { deadlines } }: CommandContext, key: Buffer): void {
   const name = keyOf(key);
-  const expiresAtMs = values.kv.get(name)?.expiresAtMs ?? 0;
+  const ttlMs = values.kv.get(name)?.expiresInMs;
   deadlines.delete(name);
-  if (expiresAtMs !== 0) deadlines.set(name, expiresAtMs);
+  if (ttlMs !== undefined) deadlines.set(name, Math.max(1, ttlMs));
   if (deadlines.size > DEADLINES_MAX) deadlines.delete(deadlines.keys().next().value!);
 }
 
@@ -116,10 +116,10 @@ export const RESTORE_DEADLINE: Command = {
   keys: ONE_KEY,
   run: (store, [key, count]) =>
     changeKey(store, key!, (current, name) => {
-      const expiresAtMs = store.blocking.deadlines.get(name);
+      const ttlMs = store.blocking.deadlines.get(name);
       // Members that another client has added meanwhile must not expire.
-      if (expiresAtMs === undefined || current?.expiresAtMs !== 0 || current.collection?.count !== parseIndex(count!)) return { reply: 0 };
-      return { write: expiring(name, expiresAtMs - store.nowMs()), reply: 1 };
+      if (ttlMs === undefined || current?.expiresAtMs !== 0 || current.collection?.count !== parseIndex(count!)) return { reply: 0 };
+      return { write: expiring(name, ttlMs), reply: 1 };
     }),
 };
 
