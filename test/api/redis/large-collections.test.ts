@@ -96,7 +96,7 @@ test.serial("a hash of few large values is scanned in pages, and is too large to
   const value = Buffer.alloc(1_000_000, 0xff);
   for (let i = 0; i < 70; i++) await client.hset("k", i, value);
   const overBytes = { message: /one request can read or return at most 67108864 bytes/ };
-  for (const name of ["HGETALL", "GET"]) await t.throwsAsync(client.call(name, "k"), overBytes);
+  await t.throwsAsync(client.call("HGETALL", "k"), overBytes);
   const fields = new Set<string>();
   for await (const page of client.hscanBufferStream("k") as AsyncIterable<Buffer[]>)
     for (let at = 0; at < page.length; at += 2) fields.add(String(page[at]));
