@@ -62,7 +62,7 @@ export class Placement {
     this.#unsent[from]![to] = undefined;
     const [sender, receiver] = [this.stores[from]!, this.stores[to]!];
     receiver.merge(sender.wireEntry(KEY, gone), sender.context.clone(), this.nowMs);
-    for (const { entry } of receiver.unsent.splice(0)) this.#note(to, entry.gone);
+    for (const entry of receiver.unsent.splice(0)) this.#note(to, entry.gone);
   }
 
   /** Pushes until nothing is pending. */
