@@ -388,6 +388,8 @@ test("an export or import that leaves out a key or an attachment exits with 1, a
   const stdin = '{"total_rows":1,"offset":0,"rows":[{"id":"d","key":"d","doc":{"_id":"d","_rev":"1-a","n":2,"_attachments":{}}}]}';
   t.like(await run(["import", "-"], { stdin }), { exitCode: 1 });
   t.like(held(), { d: '{"n":2}' });
+  const withRevisions = stdin.replace('"_attachments":{}', '"_conflicts":["1-b"]');
+  t.like(await run(["import", "-"], { stdin: withRevisions }), { exitCode: 1 });
 });
 
 test("a CSV export quotes each text, and disarms a formula behind a semicolon or a line break", async (t) => {

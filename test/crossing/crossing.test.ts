@@ -160,10 +160,10 @@ test.serial("export and import, also repeated", async (t) => {
 test.serial("one import on each of two nodes that cannot reach each other", async (t) => {
   const [file, { nodes: first, options }] = [await fileOf(t, "exported"), await startPair(t)];
   await first[1].stop();
-  await run(t, importCommand, file, `--node=${first[0].url}`);
+  await run(t, importCommand, file, `--node=${first[0].url}`, "--ignore-absent");
   await first[0].stop();
   const second = await start(t, options[1]);
-  await run(t, importCommand, file, `--node=${second.url}`);
+  await run(t, importCommand, file, `--node=${second.url}`, "--ignore-absent");
   const nodes = [await start(t, options[0]), second] as const;
   await until("the nodes hold the same", () => nodes[0].kv.hash() === nodes[1].kv.hash(), nodes);
   await holdsKinds(t, second);

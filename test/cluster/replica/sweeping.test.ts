@@ -64,7 +64,7 @@ test("thousands of values that expire together are gone from all nodes after one
   t.false(isDropped, "no peer's queue overflows");
 });
 
-test("each step removes a small slice, or as many values as were written since the last step", async (t) => {
+test("each step removes a small slice, or twice as many values as were written since the last step", async (t) => {
   const replica = await createTestReplica("a", { sweepMax: SLICE });
   const put = (count: number, prefix: string, ttlMs: number) => {
     const operations = Array.from({ length: count }, (_, i) => ({
@@ -79,9 +79,9 @@ test("each step removes a small slice, or as many values as were written since t
   t.deepEqual([quietly.length, Math.max(...quietly)], [COUNT / SLICE + 2, SLICE]);
   put(COUNT, "y", 10);
   let round = 0;
-  const busily = steps(replica, 2_000, () => round++ < 2 && put(3 * SLICE, `${round} `, 1_000_000));
-  t.deepEqual(busily.slice(0, 4), [SLICE, 3 * SLICE, 3 * SLICE, SLICE]);
-  t.is(replica.store.keyCount, 2 * 3 * SLICE);
+  const busily = steps(replica, 2_000, () => round++ < 2 && put(SLICE, `${round} `, 1_000_000));
+  t.deepEqual(busily.slice(0, 4), [SLICE, 2 * SLICE, 2 * SLICE, SLICE]);
+  t.is(replica.store.keyCount, 2 * SLICE);
 });
 
 test("a sweep goes on past values that were deleted after it had read their rows", async (t) => {
@@ -95,7 +95,7 @@ test("a sweep goes on past values that were deleted after it had read their rows
   t.is(replica.store.keyCount, 0);
 });
 
-test("while a peer accepts no pushes, sweeping is limited to one slice per tick plus the write rate", async (t) => {
+test("while a peer accepts no pushes, sweeping is limited to one slice per tick plus twice the write rate", async (t) => {
   const held = await createDrivenNode("a", { peers: ["b"], sweepMax: SLICE, pushKeysMax: 10 * SLICE });
   meet(held, "b");
   const { replica } = held.node;
@@ -109,7 +109,7 @@ test("while a peer accepts no pushes, sweeping is limited to one slice per tick 
   const more = { key: "y", write: json("1") };
   const outputs = replica.step({ type: "write", ticket: 2, operations: [more, { ...more, key: "z" }], copies: 1 }, at(2_000));
   t.true(...someOf(outputs, ({ type }) => type === "continue"));
-  t.is(sweptIn(replica.step({ type: "continue" }, at(2_000))), 2);
+  t.is(sweptIn(replica.step({ type: "continue" }, at(2_000))), 4);
 });
 
 test("a value whose writer is gone and forgotten is removed an hour later, by the first node to check", async (t) => {

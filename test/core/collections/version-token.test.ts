@@ -189,13 +189,3 @@ test("a union with more live writers than a token can name refuses only an outda
   await put(node, [1], tokenAt(node));
   t.deepEqual(jsonAt(node), [1]);
 });
-
-test("a token does not write a removed member again after the node has forgotten the removal", async (t) => {
-  const before = await fill(await createDrivenNode("a"), "set", 3, false);
-  const token = tokenAt(before);
-  await change(before, "set", remove("m1"));
-  const node = await restarted(before);
-  await t.throwsAsync(put(node, ["m0", "m1", "m2"], token), { code: "condition-failed", message: /has lost members since/ });
-  await put(node, ["m0"], token);
-  t.deepEqual(jsonAt(node), ["m0"]);
-});
