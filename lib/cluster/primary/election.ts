@@ -65,6 +65,8 @@ export class Election {
   leaderStates: readonly LeaderState[] = [];
   /** See `Primary`. */
   depositions = 0;
+  /** Every handover waits until this returns true, whoever has begun it. The server sets it (lib/api/commands/client-pause.ts). */
+  pauseClients = (): boolean => true;
   readonly #deps: ElectionDeps;
   readonly #vote: Vote;
   readonly #withoutQuorum: ElectionRules;
@@ -196,6 +198,10 @@ export class Election {
 
   retire(): void {
     this.#isRetired = true;
+  }
+
+  get isHandingOver(): boolean {
+    return this.#handover !== undefined;
   }
 
   /** The ticket is answered when the handover has ended. */
@@ -364,7 +370,9 @@ export class Election {
     const best = bestOf(copies.map((peer) => ({ ...contenderOf(peer), peer })));
     if (best === undefined || (this.#handover === undefined && best.priority <= priority)) return undefined;
     this.#handover ??= new Handover(undefined, this.#deps.options.failoverMs, nowMs);
-    return best.peer;
+    if (this.pauseClients()) return best.peer;
+    this.#handover.postpone(nowMs);
+    return undefined;
   }
 
   #transferTo(successor: Reached, state: LeaderState, { peers, now, nowMs }: View): void {

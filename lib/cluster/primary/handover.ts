@@ -12,15 +12,22 @@ export class Handover {
   readonly tickets: number[] = [];
   /** The process for which this node has resigned. */
   successor = NOBODY;
-  readonly #deadlineMs: number;
+  readonly #limitMs: number;
+  #deadlineMs: number;
   /** A voter that has just returned abstains for a moment, so a named one gets until this time to accept. */
   readonly #declinesFromMs: number;
 
   /** The successor has one failover time to catch up, and one to wait for a silent peer. */
   constructor(to: ElectionPeer | undefined, failoverMs: number, nowMs: number) {
     this.to = to;
-    this.#deadlineMs = nowMs + 2 * failoverMs;
+    this.#limitMs = 2 * failoverMs;
+    this.#deadlineMs = nowMs + this.#limitMs;
     this.#declinesFromMs = nowMs + (to?.voter === undefined ? 0 : failoverMs);
+  }
+
+  /** The wait for this node's own clients is not the successor's time. */
+  postpone(nowMs: number): void {
+    this.#deadlineMs = nowMs + this.#limitMs;
   }
 
   /** Returns the replies once the handover has ended. `primary`: the node that serves now, if this node knows one. */

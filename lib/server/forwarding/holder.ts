@@ -19,7 +19,7 @@ import { mapListing, mapReceipt, mapSnapshot, mapWhy, sentValue, withoutVersion,
 
 export interface HolderDeps {
   readonly stores: Pick<PartitionStores, "partitions" | "partitionOf" | "isServing">;
-  readonly primary: Pick<Primary, "handOver" | "route"> | undefined;
+  readonly primary: Pick<Primary, "handOver"> | undefined;
   readonly kv: NodeKv;
 }
 
@@ -78,12 +78,6 @@ export class Holder {
     this.#node?.runner.store.blocking.offerAgain();
   }
 
-  /** Runs a step in which this node may give up its role as the primary. */
-  pausingClients<T>(handOver: () => Promise<T>): Promise<T> {
-    const hasMoved = (): boolean => this.#deps.primary?.route !== "here";
-    return hasMoved() || this.#node === undefined ? handOver() : this.#node.runner.store.pause.around(handOver, hasMoved);
-  }
-
   /** Call when the partitions of this node may have changed. */
   onRoutes(): void {
     for (const [watcher, partitions] of this.#watches) {
@@ -106,7 +100,7 @@ export class Holder {
         return runner.runForwarded(call.request, call.mayBlock ? signal : undefined, isAway);
       case "hand-over":
         if (this.#deps.primary === undefined) throw new ConcordError("elsewhere", "it runs without a primary");
-        return this.pausingClients(() => this.#deps.primary!.handOver(call.to));
+        return this.#deps.primary.handOver(call.to);
       case "why":
         return mapWhy(await local.why(call.key), senderFor({ omitsLargeCollections: true }));
       case "holders":

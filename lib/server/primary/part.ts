@@ -42,7 +42,7 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
   const pauses = watchPauses(oldRequests, deps.log, (ms) =>
     ms < primary.options.failoverMs ? onStall() : expireConnections(`was paused for ${(ms / 1000).toFixed(1)} s`),
   );
-  const { forwarding, servers, router, inbox, holder } = createForwarding(deps, options, ONE_PARTITION, (own, client) => {
+  const { forwarding, servers, router, inbox } = createForwarding(deps, options, ONE_PARTITION, (own, client) => {
     const finder = new PrimaryServers({ primary, replica, holder: own, client, onStall });
     return { servers: finder, router: new PrimaryRouter(primary, finder) };
   });
@@ -73,6 +73,13 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
     },
     start(node) {
       assembled = node;
+      const { election } = replica.primary!;
+      const handover = {
+        onDrained: () => deps.node.tick("wake"),
+        isRunning: () => election.isHandingOver && deps.node.stopped === undefined,
+        hasMoved: () => primary.current?.isSelf !== true,
+      };
+      election.pauseClients = () => node.runner.store.pause.hold(handover);
       return forwarding.start?.(node);
     },
     onTick: () => servers.update(),
@@ -93,7 +100,7 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
       return primary.route === "wait";
     },
     async retire() {
-      await (hasPeers() ? holder.pausingClients(() => primary.retire()) : primary.retire());
+      await primary.retire();
       await assembled?.runner.store.pause.ended;
       if (primary.route === "forward") await inbox.finish();
     },
