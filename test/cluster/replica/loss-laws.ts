@@ -15,7 +15,7 @@ import { damage, inconsistencies, json, openTestStore } from "../../support/stor
 async function createNodes(names: readonly string[]) {
   const [clock, network] = [createClock(), createMemoryNetwork()];
   const storages = names.map(() => createMemoryStorage());
-  const options = { peers: [...names, "absent"], clock, network, isLevelBehind: true };
+  const options = { peers: names, clock, network };
   const nodes = await Promise.all(names.map((name, at) => createDrivenNode(name, { ...options, storage: storages[at]! })));
   const meet = async (...some: DrivenNode[]): Promise<void> => {
     for (const [at, name] of names.entries()) if (some.includes(nodes[at]!)) network.attach(name, nodes[at]!.node);
@@ -26,6 +26,7 @@ async function createNodes(names: readonly string[]) {
     }
     for (const name of names) network.detach(name);
   };
+  for (const { node } of nodes) node.replica.store.level = { isCurrent: false, isHeldBack: true };
   await meet(...nodes);
   return { nodes, storages, clock, meet };
 }
@@ -49,6 +50,7 @@ const lostValue = fc.asyncProperty(loss, async ({ isNew, touches, laterTouches, 
   await damaged.kv.write(["k", "other"].map((key) => ({ key, value: Buffer.from("1") })));
   await touch(damaged, touches);
   await meet(damaged, intact);
+  assert.equal(intact.node.replica.store.read("k")[0]!.touched !== undefined, touches > 0);
   damage(storages[0]!, entryAt("k"), 60);
   await scrub(damaged);
   await touch(intact, laterTouches);
