@@ -21,12 +21,17 @@ export const IGNORE_ABSENT = {
   description: "Goes on although a member is absent. Its unsent writes may then count twice, or conflict with these keys.",
 } as const;
 
-/** A restored key is a new write, so it merges with those that an absent member has not sent yet. Voters discard such writes. */
-export async function checkMembersPresent(client: Client): Promise<void> {
+/**
+ * A restored key is a new write, so it merges with those that an absent member has not sent yet. Voters discard such writes. A dry run
+ * goes on, and says what the real run would refuse.
+ */
+export async function checkMembersPresent(client: Client, isDryRun: boolean, log: (line: string) => void): Promise<void> {
   if ((await client.status()).primary?.voters !== undefined) return;
   const { members = [] } = JSON.parse((await client.request("GET", "/v1/members")).text) as { readonly members?: readonly MemberRow[] };
   const absent = members.filter(({ state }) => state !== "up").map(({ name, addresses, id }) => name || (addresses[0] ?? id));
   if (absent.length === 0) return;
   const fix = "Bring every member back first, and let it catch up, or add --ignore-absent";
-  throw new Failure(EXIT.refused, `no contact with ${absent.join(", ")}. Writes that are only there may count twice, or conflict. ${fix}`);
+  const problem = `no contact with ${absent.join(", ")}. Writes that are only there may count twice, or conflict. ${fix}`;
+  if (!isDryRun) throw new Failure(EXIT.refused, problem);
+  log(`warning: ${problem}`);
 }

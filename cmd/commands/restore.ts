@@ -134,7 +134,8 @@ async function intoCluster(
   const scope = { prefix, database: databaseIn(database), match: await readPattern(match) };
   const partitions = flags.partitions === undefined ? undefined : readPartitionList("partitions", flags.partitions);
   if (overwrite) checkScope({ prefix, match, database }, sources, terminal);
-  if (!dryRun && !flags["ignore-absent"]) await withClient({ ...flags, database: undefined }, checkMembersPresent);
+  if (!flags["ignore-absent"])
+    await withClient({ ...flags, database: undefined }, (client) => checkMembersPresent(client, dryRun, progress.log));
   const { restoreInto } = await import("./restore-into.ts");
   const report = createRestoreReport(terminal.stdout, { json, list, dryRun });
   const onKeys: typeof report.onKeys = (outcome, keys) => {

@@ -94,7 +94,7 @@ async function run(flags: Flags, terminal: Terminal, sources: Sources): Promise<
     if (from !== undefined && database === undefined)
       throw usageFailure(`this is an export of database ${from}; add --database=${from} to put it back, or --database=0 to move it`);
     const result = await withFailoverClient(flags, async (client) => {
-      if (opened.mayCountTwice === true && !flags["dry-run"] && !flags["ignore-absent"]) await checkMembersPresent(client);
+      if (opened.mayCountTwice === true && !flags["ignore-absent"]) await checkMembersPresent(client, flags["dry-run"], progress.log);
       return load(opened, client, flags, progress);
     });
     progress.clear();
