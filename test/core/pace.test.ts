@@ -104,5 +104,5 @@ test("a sweep rests after each slice, except after one that had to keep up with 
   node.tick();
   t.is(await sweptUntilNextRest(), 256);
   await write("lasting", 300, 60_000);
-  t.is(await sweptUntilNextRest(), 300 + 256);
+  t.is(await sweptUntilNextRest(), 2 * 300 + 256);
 });

@@ -101,7 +101,7 @@ test("--primary takes an optional name, and --failover requires it", async (t) =
   t.like(await settingsOf("", "--primary", ...alone), { primary: true, failoverMs: undefined });
   t.like(await settingsOf("", ...alone, "--primary=jobs", "--failover=5"), { primary: "jobs", failoverMs: 5_000 });
   t.like(await settingsOf("CONCORD_PRIMARY=1 CONCORD_FAILOVER=2", ...alone), { primary: true, failoverMs: 2_000 });
-  t.like(await settingsOf("CONCORD_PRIMARY=false", ...alone), { primary: undefined });
+  t.like(await settingsOf("CONCORD_PRIMARY=false", ...alone), { primary: false });
   t.regex((await settingsOf("", ...alone, "--failover=5")).failure ?? "", /--failover requires --primary/);
   t.regex((await settingsOf("", ...alone, "--primary=my master")).failure ?? "", /--primary must be at most 60 letters/);
 });
