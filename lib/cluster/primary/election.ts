@@ -65,7 +65,7 @@ export class Election {
   leaderStates: readonly LeaderState[] = [];
   /** See `Primary`. */
   depositions = 0;
-  /** Every handover waits until this returns true, whoever has begun it. The server sets it (lib/api/commands/client-pause.ts). */
+  /** Every handover waits until this returns true, whatever has begun it. The server sets it (lib/api/commands/client-pause.ts). */
   pauseClients = (): boolean => true;
   readonly #deps: ElectionDeps;
   readonly #vote: Vote;
