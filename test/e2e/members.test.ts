@@ -37,6 +37,7 @@ test("nodes that know one member discover all; forget rejects a member that is u
   await until("three is down", async () => (await listed(one.url)).includes("three down"), [one, two]);
   t.like(await runCommand(forget, ["three", `--node=${one.url}`]), { exitCode: 0, stdout: "three is forgotten\n" });
   for (const { url } of [one, two]) await until("three is removed", async () => (await listed(url)).join() === "one up,two up", [one, two]);
+  await until("three no longer counts as a copy", () => two.kv.status().peers.length === 1, [two]);
   await t.throwsAsync(two.kv.write([{ key: "k", value: Buffer.from("2") }], { copies: 3 }), { code: "invalid" });
   const back = await start("three", { peers: [one.address] });
   await until("it is back", async () => (await listed(two.url)).join() === all.join(), [one, two, back]);
