@@ -17,8 +17,15 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
     laws: "losses",
   },
   {
-    name: "losses: an entry without room discards its latest values",
-    file: "lib/core/store/capacity.ts",
+    name: "losses: an entry without room discards its earliest values",
+    file: "lib/core/store/overflow.ts",
+    find: "digests.has(sibling.digest)",
+    replace: "digests.size > 0",
+    laws: "losses",
+  },
+  {
+    name: "losses: an entry without room moves its latest values out",
+    file: "lib/core/store/overflow.ts",
     find: "merged.toSorted(byTime).reverse()",
     replace: "merged.toSorted(byTime)",
     laws: "losses",

@@ -162,7 +162,7 @@ export type ReplicaEvent =
   /** Another node uses this node's id, so this node has switched to a new id. */
   | { readonly kind: "id-renewed"; readonly peer: string; readonly id: string }
   | { readonly kind: "sibling-created"; readonly key: EntryKey }
-  | { readonly kind: "values-discarded"; readonly key: EntryKey; readonly count: number; readonly writers: readonly string[] }
+  | { readonly kind: "values-moved"; readonly key: EntryKey; readonly count: number }
   | { readonly kind: "swept"; readonly siblings: number }
   /** A stored record is unreadable, which triggers a scrub. */
   | { readonly kind: "damage-found"; readonly key: StorageKey }

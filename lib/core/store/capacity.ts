@@ -1,7 +1,7 @@
 /** Limits on the size of a key's values, and on the context's incarnations. They are checked before anything changes. */
 import { INCARNATIONS_MAX, SIBLINGS_MAX } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
-import { byTime, NO_SIBLINGS, type Sibling, type Siblings } from "../data/entry.ts";
+import type { Siblings } from "../data/entry.ts";
 import type { Incarnation } from "../data/dot.ts";
 import { ConcordError } from "../errors.ts";
 import { PeerFault } from "../wire/fault.ts";
@@ -39,22 +39,7 @@ export function writeCapacityError(kept: Siblings, value: Uint8Array, alongside:
   return bytes > ENTRY_BYTES_MAX ? `the key's values would take ${bytes} bytes; the limit is ${ENTRY_BYTES_MAX}` : undefined;
 }
 
-/**
- * The siblings that do not fit into one entry, so that a merge must discard them. Nodes cannot prevent that: each has accepted its write
- * without knowing the others. The latest are kept first, in the same order on every node, so no node discards the value that the key shows.
- */
-export function excessOf(merged: Siblings): Siblings {
-  if (fitsEntry(merged)) return NO_SIBLINGS;
-  const excess: Sibling[] = [];
-  const room = { siblings: SIBLINGS_MAX, bytes: MERGED_BYTES_MAX };
-  for (const sibling of merged.toSorted(byTime).reverse()) {
-    if (room.siblings === 0 || sibling.value.length > room.bytes) excess.push(sibling);
-    else Object.assign(room, { siblings: room.siblings - 1, bytes: room.bytes - sibling.value.length });
-  }
-  return excess;
-}
-
-function fitsEntry(siblings: Siblings): boolean {
+export function fitsEntry(siblings: Siblings): boolean {
   return siblings.length <= SIBLINGS_MAX && siblings.reduce((sum, { value }) => sum + value.length, 0) <= MERGED_BYTES_MAX;
 }
 

@@ -1,4 +1,4 @@
-/** Turns merge outcomes into outputs: changed keys, new conflicts, discarded values, and peers whose clock is far ahead. */
+/** Turns merge outcomes into outputs: changed keys, new conflicts, moved values, and peers whose clock is far ahead. */
 import type { EntryKey } from "../data/layout.ts";
 import { withoutTerms } from "../data/lives.ts";
 import type { Output } from "../interface/output.ts";
@@ -29,10 +29,10 @@ export class MergeReports {
     if (changes.length > 0) outputs.push({ type: "changed", changes });
     if (outputs.length > 0) this.#onMerged(from);
     for (const { key } of changes.filter(createsSibling)) outputs.push({ type: "event", event: { kind: "sibling-created", key } });
-    for (const { key, discarded } of merged) {
-      if (discarded === undefined || discarded.length === 0) continue;
-      const writers = [...new Set(discarded.map(({ writer }) => writer))];
-      outputs.push({ type: "event", event: { kind: "values-discarded", key, count: discarded.length, writers } });
+    for (const { key, moved } of merged) {
+      if (moved === undefined || moved.length === 0) continue;
+      outputs.push({ type: "changed", changes: moved });
+      outputs.push({ type: "event", event: { kind: "values-moved", key, count: moved.length } });
     }
     const farAhead = merged.reduce((sum, outcome) => sum + outcome.farAhead, 0);
     if (farAhead > 0) outputs.push(this.#clockEvent(from, farAhead));

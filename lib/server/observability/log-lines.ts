@@ -1,4 +1,6 @@
 /** Turns each event of a node into one log line, or none. The base protocol fixes the wording of the lines about peers and hashes. */
+import { ownerOf } from "../../core/data/reserved-keys.ts";
+import { OVERFLOW_KEYS } from "../../core/store/overflow.ts";
 import type { RepairProgress, RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import { printableKey } from "../../core/rows/damaged.ts";
 import type { LogLevel } from "../../core/ports.ts";
@@ -64,10 +66,10 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
       return info("All peers are up");
     case "sibling-created":
       return debug("concurrent writes to one key: both values are kept until the next write to it");
-    case "values-discarded":
+    case "values-moved":
       return warn(
-        `the concurrent values of ${printableKey(event.key)} are too large to keep together: discarded ${counted(event.count, "hidden value", "hidden values")} ` +
-          `from ${event.writers.join(", ")}. Write such a key at one node, or split it`,
+        `the concurrent values of ${printableKey(ownerOf(event.key))} are too large to keep together: moved ${counted(event.count, "hidden value", "hidden values")} ` +
+          `to keys that start with ${OVERFLOW_KEYS} (examples/manual/conflicts.md#very-large-conflicts)`,
       );
     case "swept":
       return debug(`${event.siblings} expired values removed`);

@@ -1,4 +1,4 @@
-/** Runs the laws of lost and discarded values. */
+/** Runs the laws of lost values and of very large conflicts. */
 import test from "ava";
 import type * as fc from "fast-check";
 import { holds } from "../../support/property.ts";

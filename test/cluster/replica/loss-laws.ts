@@ -5,6 +5,7 @@ import { SIBLINGS_MAX } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { entryAt } from "../../../lib/core/data/layout.ts";
 import { ENTRY_BYTES_MAX, MERGED_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
+import { OVERFLOW_KEYS } from "../../../lib/core/store/overflow.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
@@ -84,8 +85,14 @@ const largeValues = fc.asyncProperty(sizes, meetings, async (bytes, pairs) => {
     assert.ok(node.replica.store.context.equals(first.node.replica.store.context));
     assert.equal(kv.get("k")?.value[0], bytes.length - 1, "the latest value is not shown");
   }
-  const kept = first.node.replica.store.read("k").map(({ value }) => value[0]);
-  const isWarned = nodes.some(({ events }) => events.some(({ kind }) => kind === "values-discarded"));
+  const kept = first.node.replica.store.read("k").map(({ value }) => value[0]!);
+  const moved = first.kv.list({ prefix: OVERFLOW_KEYS, limit: 10 }).entries.map(({ key }) => first.kv.get(key)!.value[0]!);
+  assert.deepEqual(
+    [...kept, ...moved].sort((a, b) => a - b),
+    [...bytes.keys()],
+    "a value is lost, or is in two keys",
+  );
+  const isWarned = nodes.some(({ events }) => events.some(({ kind }) => kind === "values-moved"));
   const fits = bytes.reduce((sum, one) => sum + one) <= MERGED_BYTES_MAX;
   assert.deepEqual([kept.length === bytes.length, isWarned], [fits, !fits]);
 });
@@ -100,11 +107,12 @@ const manyValues = fc.asyncProperty(fc.integer({ min: 1, max: 2 }), async (extra
   }
   const texts = store.read("k").map(({ value }) => Buffer.from(value).toString());
   assert.deepEqual([texts.length, texts.includes('"0 0"'), texts.includes(`"${writers - 1} 99"`)], [SIBLINGS_MAX, false, true]);
+  assert.equal(store.count, writers * SIBLINGS_WRITE_MAX);
   assert.deepEqual(inconsistencies(store), []);
 });
 
 export const LOSS_LAWS = [
   { title: "a value that one disk has lost survives a third node's repairs", property: lostValue, numRuns: 60 },
   { title: "nodes converge on concurrent values of any size", property: largeValues, numRuns: 8 },
-  { title: "a key takes any number of concurrent values, and keeps the latest", property: manyValues, numRuns: 1 },
+  { title: "a key takes any number of concurrent values, and moves the earliest out", property: manyValues, numRuns: 1 },
 ];

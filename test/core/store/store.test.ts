@@ -274,20 +274,6 @@ test("a merge with nothing new reports no change and writes nothing", async (t) 
   t.deepEqual(b.store.takeChanges(), []);
 });
 
-test("limits: a merge that would make a key too large for a frame or record deletes the earlier value", async (t) => {
-  const large = { contentType: "text/plain", value: Buffer.alloc(7 * 1024 * 1024), expiresAtMs: 0 };
-  const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
-  const [earlier, later] = [b.put("k", large, NOW).dot, a.put("k", large, NOW + 1).dot];
-  a.merge(b.wireEntry("k", []), b.context, NOW);
-  t.deepEqual(a.unsent[0]?.gone[0], earlier);
-  b.merge(a.wireEntry("k", a.unsent[0]!.gone), a.context, NOW);
-  t.deepEqual(
-    [...a.read("k"), ...b.read("k")].map(({ dot }) => dot),
-    [later, later],
-  );
-  t.deepEqual([b.unsent, a.context.equals(b.context)], [[], true]);
-});
-
 test("limits: an entry that is too large by itself is rejected and changes nothing", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
   b.put("k", { contentType: "text/plain", value: Buffer.alloc(13 * 1024 * 1024), expiresAtMs: 0 }, NOW);
