@@ -38,7 +38,7 @@ async function meet(address: string, { name, replica, node }: JoinDeps): Promise
   const member = membership.find(address);
   if (member?.isUp === true) return member.name || address;
   if (isNew && member?.id === "") node.operate({ type: "forget", id: "", address });
-  const why = refusal() ?? member?.whyDown ?? "no other node answers there";
+  const why = refusal() ?? member?.problem?.why ?? "no other node answers there";
   throw new ConcordError("peer-failed", `${address} cannot join: ${why}. The address must be that of a running node's HTTP port`);
 }
 

@@ -4,6 +4,7 @@ import type { ReplicaEvent } from "../core/interface/output.ts";
 import type { KeyRouter } from "../core/interface/remote.ts";
 import type { Keyspace } from "../core/routing/keyspace.ts";
 import type { Family } from "../runtime/metrics.ts";
+import type { Attention } from "../core/interface/problems.ts";
 
 /** What is built over the parts' routers, and so exists only after them. */
 export interface Assembled {
@@ -23,7 +24,7 @@ export interface NodePart {
   about?(): object;
   readonly families?: readonly Family[];
   /** Problems that need an operator. */
-  attention?(): readonly string[];
+  attention?(): readonly Attention[];
   /** Why `/readyz` must fail; undefined if it need not. */
   notReady?(): string | undefined;
   /** Why the cluster cannot do without this node now, each a clause (maintenance/may-stop.ts). */
@@ -74,7 +75,7 @@ export class NodeParts {
     return this.#parts.flatMap(({ families }) => families ?? []);
   }
 
-  attention(): string[] {
+  attention(): Attention[] {
     return this.#parts.flatMap((part) => part.attention?.() ?? []);
   }
 

@@ -5,11 +5,12 @@
 import { decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message } from "../../lib/core/wire/message.ts";
 import type { Transport } from "../../lib/core/wire/transport.ts";
+import { type PeerProblem, unreachable } from "../../lib/core/interface/problems.ts";
 
 /** The callbacks into a node. */
 export interface Receiver {
   receive(from: string, message: Message, reply: (message: Message | undefined) => void): void;
-  unreachable(to: string, why: string): void;
+  unreachable(to: string, problem: PeerProblem): void;
 }
 
 export interface MemoryNetwork {
@@ -39,7 +40,7 @@ export function createMemoryNetwork(resolve = (address: string) => address): Mem
     const copy = copyThroughCodec(message);
     queueMicrotask(() => {
       const receiver = receivers.get(resolve(to));
-      if (receiver === undefined) return receivers.get(from)?.unreachable(to, "nobody listens there");
+      if (receiver === undefined) return receivers.get(from)?.unreachable(to, unreachable("nobody listens there"));
       receiver.receive(from, copy, (reply) => {
         if (reply === undefined) return;
         const replyCopy = copyThroughCodec(reply);

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "ava";
 import * as fc from "fast-check";
-import { downCauseOf } from "../../lib/core/interface/problem-codes.ts";
 import { curlOf } from "../../lib/web/curl.ts";
 import { differencesIn } from "../../lib/web/keys/difference.ts";
 import { drawingOf, withHistoryOf } from "../../lib/web/keys/history.ts";
@@ -16,6 +15,7 @@ import { suggestVoters } from "../../lib/web/run/voters.ts";
 import type { ClusterNode, NodeReport, PrimaryReport, VotersReport } from "../../lib/web/status.ts";
 import { compareKeys, duration, listed, size, visible } from "../../lib/web/format.ts";
 import { SEED, holds } from "../support/property.ts";
+import { REFUSED, unreachable, type PeerProblem } from "../../lib/core/interface/problems.ts";
 
 test("paging through the key tree lists every key exactly once", async (t) => {
   const key = fc
@@ -320,20 +320,20 @@ test("a replaced machine that is down, and a default name, are no shared --id", 
 });
 
 test("a node that may be cut off calls the others unreachable, and gives no recipe for their loss", (t) => {
-  const lost = (why: string) =>
-    ["b", "c"].map((name): ClusterNode => ({ name, address: `http://${name}`, state: "down", why, cause: downCauseOf(why) }));
+  const lost = (problem: PeerProblem) =>
+    ["b", "c"].map((name): ClusterNode => ({ name, address: `http://${name}`, state: "down", ...problem }));
   const voter = withPrimary("a", undefined, { voters: votersOf("counts", "down", "down"), whyCutOff: "no majority" });
   for (const nodes of [
-    [voter, ...lost("connection refused")],
-    [node("a"), ...lost("no route to it")],
+    [voter, ...lost(REFUSED)],
+    [node("a"), ...lost(unreachable("no route to it"))],
   ]) {
     t.regex(verdictOf({ nowMs: NOW_MS, nodes }), /^b and c are unreachable from a\./);
     t.regex(findingsOf(...nodes), /^! b has been unreachable from a since .* may still serve/);
     t.notRegex(findingsOf(...nodes), /down|for good|recipe/);
   }
-  const slow = lost("no answer in time").map((one): ClusterNode => ({ ...one, state: "slow" }));
+  const slow = lost(unreachable("no answer in time")).map((one): ClusterNode => ({ ...one, state: "slow" }));
   t.regex(verdictOf({ nowMs: NOW_MS, nodes: [voter, ...slow] }), /^b and c are unreachable from a\./);
-  t.regex(verdictOf({ nowMs: NOW_MS, nodes: [node("a"), ...lost("connection refused")] }), /^b and c are down\./);
+  t.regex(verdictOf({ nowMs: NOW_MS, nodes: [node("a"), ...lost(REFUSED)] }), /^b and c are down\./);
 });
 
 test("an etcd that can serve a stale read is named once, with the release that cannot", (t) => {

@@ -2,6 +2,7 @@
 import type { AgreementView } from "../../core/interface/status.ts";
 import { majorityOf } from "./group-change.ts";
 import { namesOf } from "./own-step.ts";
+import type { Attention } from "../../core/interface/problems.ts";
 
 type Members = AgreementView["members"];
 
@@ -35,7 +36,7 @@ export function whyEnded(failure: string): string {
 }
 
 /** `rivals`: the names of the nodes that use another group. */
-export function problemsOf(view: AgreementView, rivals: readonly string[]): string[] {
+export function problemsOf(view: AgreementView, rivals: readonly string[]): Attention[] {
   const problems = [availabilityProblem(view)];
   if (view.isFull === true)
     problems.push(
@@ -53,16 +54,16 @@ export function problemsOf(view: AgreementView, rivals: readonly string[]): stri
   return problems.filter((text) => text !== undefined);
 }
 
-function availabilityProblem({ mode, why, members, voters, needed, group }: AgreementView): string | undefined {
+function availabilityProblem({ mode, why, members, voters, needed, group }: AgreementView): Attention | undefined {
   const missing = missingVoters(members);
   if (why === undefined) {
     if (missing.length === 0) return undefined;
     const spare = voters - missing.length - needed;
-    return (
+    const text =
       `The etcd group lacks ${namesOf(missing)}. ` +
       (spare > 0 ? `It can lose ${spare} more. ` : "If one more member fails, agreed keys become unavailable. ") +
-      `Start the node again, or run concord forget ${missing[0]!.name} if it will not return.`
-    );
+      `Start the node again, or run concord forget ${missing[0]!.name} if it will not return.`;
+    return { code: "etcd-group", text };
   }
   const problem = `Agreed keys are unavailable on this node: ${why}.`;
   if (mode === "external") return `${problem} Check that cluster, and the URLs and credentials given with --agree.`;

@@ -10,7 +10,7 @@
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { Next } from "hono";
-import { SENDER_HEADER } from "../../core/wire/transport.ts";
+import { SENDER_HEADER, CLOCK_HEADER } from "../../core/wire/transport.ts";
 import { nonLocalReason, type NonLocalReason, type OwnMachineOptions } from "../../net/auth/own-machine.ts";
 import { digestOf, isSigned } from "../../net/auth/signature.ts";
 import type { Role, Tokens } from "../../net/auth/tokens.ts";
@@ -20,6 +20,7 @@ import { HttpError, RETRY, type HeaderValues } from "../../net/http/errors.ts";
 import { errorResponse, json, respond } from "./exchange/response.ts";
 import { expectBody, hasBody, readBodyBytes } from "./exchange/body.ts";
 import { requiredAccess, type RouteMatch, type Who } from "./routes.ts";
+import { isAboutDates } from "../../net/auth/tls-reason.ts";
 
 export interface Access {
   /** Clients must send a token. */
@@ -167,10 +168,16 @@ function checkCertificate({ socket }: IncomingMessage): Denial | undefined {
   if (isGood && Date.now() <= expiries.get(tls)!) return undefined;
   const isPresented = Object.keys(tls.getPeerCertificate()).length > 0;
   const code = tls.authorized ? "CERT_HAS_EXPIRED" : String(tls.authorizationError);
-  // `concord doctor` compares this with its own clock.
-  const clock = /EXPIRED|NOT_YET/.test(code) ? `; the clock here shows ${new Date().toISOString().slice(0, 16)}Z` : "";
-  const why = isPresented ? `the one presented was rejected: ${code}${clock}` : NO_CERTIFICATE;
-  return { status: 403, problem: `peers must present a certificate from the cluster's CA, but ${why}` };
+  const why = isPresented ? `the one presented was rejected: ${code}` : NO_CERTIFICATE;
+  const problem = `peers must present a certificate from the cluster's CA, but ${why}`;
+  if (!isAboutDates(code)) return { status: 403, problem };
+  // `concord doctor` compares this clock with its own.
+  const now = new Date();
+  return {
+    status: 403,
+    problem: `${problem}; the clock here shows ${now.toISOString().slice(0, 16)}Z`,
+    headers: { [CLOCK_HEADER]: String(now.getTime()) },
+  };
 }
 
 /** Each role includes the rights of those before it. */

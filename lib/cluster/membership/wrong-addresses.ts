@@ -6,6 +6,7 @@ import { borrowedRoute, dialledAt, isPolledRoute } from "../../core/peer-routes.
 import { idsOf, type Membership } from "./membership.ts";
 import type { PingSender, Self } from "./ping-sender.ts";
 import type { StatusReports } from "./status-reports.ts";
+import { unreachable, type PeerProblem } from "../../core/interface/problems.ts";
 
 export class WrongAddresses {
   readonly #self: Self;
@@ -31,17 +32,17 @@ export class WrongAddresses {
     this.#membership.returnRoutes(pinged, from);
     if (hasAnother) return [...outputs, this.#pings.send(pinged, mine, now)];
     // The ping stays outstanding, which limits the pings in return. Nodes on each other's addresses would trigger them in a circle.
-    const why = this.whyWrong(from, pong);
-    const isNews = !pinged.isUp && pinged.whyDown !== why;
+    const problem = this.problemAt(from, pong);
+    const isNews = !pinged.isUp && pinged.problem?.why !== problem.why;
     pinged.detector.onRefused();
-    pinged.whyDown = why;
-    const down = this.#statuses.update(pinged, why, now);
-    if (isNews && down.length === 0) down.push({ type: "event", event: { kind: "peer-down", peer: pinged.address, why } });
+    pinged.problem = problem;
+    const down = this.#statuses.update(pinged, problem, now);
+    if (isNews && down.length === 0) down.push({ type: "event", event: { kind: "peer-down", peer: pinged.address, ...problem } });
     return [...outputs, ...down];
   }
 
-  whyWrong(from: string, { instance, name }: Ping): string {
-    return `${instance === this.#self.instance ? "this node itself" : `another node, ${name},`} answers at ${dialledAt(from)}`;
+  problemAt(from: string, { instance, name }: Ping): PeerProblem {
+    return unreachable(`${instance === this.#self.instance ? "this node itself" : `another node, ${name},`} answers at ${dialledAt(from)}`);
   }
 
   /** A member that is down is used where it answers, because it may stay there. */
@@ -65,7 +66,7 @@ export class WrongAddresses {
   }
 
   /** A node of another cluster answers at this address. Configured peers and known members are pinged again, so that a split stays visible. */
-  onForeign(from: string, pong: Ping, why: string, isMemberId: (id: string) => boolean, now: Now): Output[] {
+  onForeign(from: string, pong: Ping, problem: PeerProblem, isMemberId: (id: string) => boolean, now: Now): Output[] {
     const pinged = this.#membership.find(from);
     if (pinged?.ping?.exchange !== pong.exchange) return [];
     // A member keeps its id. Its address may be wrong only for now.
@@ -73,6 +74,6 @@ export class WrongAddresses {
     if (pinged.listed && !isMember) Object.assign(pinged, idsOf(pong));
     else if (pinged.id === "") this.#membership.remove(pinged);
     pinged.useNextRoute();
-    return this.#statuses.markRefused(pinged, why, now);
+    return this.#statuses.markRefused(pinged, problem, now);
   }
 }

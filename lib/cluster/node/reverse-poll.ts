@@ -21,14 +21,15 @@ import type { MemberView } from "../../core/interface/status.ts";
 import { entriesBytes } from "../../core/wire/frame.ts";
 import { addressOf, isPolledRoute, polledRoute } from "../../core/peer-routes.ts";
 import { arrivalMsMax, HOLD_MS_MAX } from "../../core/wire/slow-links.ts";
-import { NOT_POLLING, WAIT_MS, type Transport } from "../../core/wire/transport.ts";
+import { WAIT_MS, type Transport } from "../../core/wire/transport.ts";
 import type { Replica } from "../replica/replica.ts";
 import { Poller, type Answer } from "./poller.ts";
+import { type PeerProblem, NOT_POLLING } from "../../core/interface/problems.ts";
 
 /** The part of the node that this file uses. */
 export interface PollingNode {
   receive(from: string, message: Message, reply?: (message: Message | undefined) => void): void;
-  unreachable(to: string, why: string): void;
+  unreachable(to: string, problem: PeerProblem): void;
   moving?(to: string, exchange: number, received: boolean): void;
 }
 
@@ -130,9 +131,9 @@ export class ReversePolling implements Transport {
   }
 
   /** The transport could not reach a peer. */
-  unreachable(to: string, why: string): void {
+  unreachable(to: string, problem: PeerProblem): void {
     const poller = this.#pollerAt(to);
-    if (poller === undefined) return this.#deps.node.unreachable(to, why);
+    if (poller === undefined) return this.#deps.node.unreachable(to, problem);
     // The ping was sent before the peer started polling.
     const ping = this.#pings.get(to);
     if (ping !== undefined && !poller.hasLastPing(ping)) poller.send(ping, this.#nowMs);

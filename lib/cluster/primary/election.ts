@@ -13,7 +13,6 @@ import type { Now } from "../../core/ports.ts";
 import { invariant, known } from "../../core/history/invariant.ts";
 import { compareClaims, NOBODY, sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat } from "../../core/wire/message.ts";
-import { REFUSED } from "../../core/wire/transport.ts";
 import type { Campaign, ElectionDeps, ElectionRules, View } from "./election-rules.ts";
 import { answer, Handover } from "./handover.ts";
 import { LastPrimary } from "./last-primary.ts";
@@ -37,6 +36,7 @@ import { Strangers } from "./voters/strangers.ts";
 import { Voters } from "./voters/voters.ts";
 import { RulesWithQuorum } from "./voters/with-quorum.ts";
 import { RulesWithoutQuorum } from "./without-quorum.ts";
+import { REFUSED } from "../../core/interface/problems.ts";
 
 /** `of`: the node whose claim it has accepted, until that node resigns or falls silent. */
 type Follower = { readonly is: "follower"; readonly of?: ElectionPeer };
@@ -263,7 +263,7 @@ export class Election {
   #asFollower(leader: ElectionPeer, view: View): void {
     const { peers, nowMs } = view;
     if (leader.isSilent(nowMs) || !peers.includes(leader)) {
-      const why = leader.isRefusing ? REFUSED : `no answer for ${this.#deps.options.failoverMs / 1000} s`;
+      const why = leader.isRefusing ? REFUSED.why : `no answer for ${this.#deps.options.failoverMs / 1000} s`;
       this.#report({ kind: "primary-lost", primary: leader.named, why });
       return this.#becomeFollower();
     }

@@ -10,7 +10,6 @@ import type { Extras, VoterExtras } from "../../core/wire/extras.ts";
 import { sameClaim, type Claim } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat, Ping, PushAck } from "../../core/wire/message.ts";
 import { isUnder, type Point } from "../../core/wire/point.ts";
-import { REFUSED } from "../../core/wire/transport.ts";
 import { isBare } from "../../core/wire/release-13.ts";
 import type { Peer } from "../membership/peer.ts";
 import type { Membership } from "../membership/membership.ts";
@@ -24,6 +23,7 @@ import { TimestampFence } from "./voters/conversion.ts";
 import { OneHistory } from "./voters/one-history.ts";
 import { QuorumWatch } from "./voters/quorum-watch.ts";
 import type { Voters } from "./voters/voters.ts";
+import type { PeerProblem } from "../../core/interface/problems.ts";
 
 export interface PrimaryModeDeps extends ElectionDeps {
   readonly membership: Membership;
@@ -231,9 +231,9 @@ export class PrimaryMode {
   }
 
   /** Call this after the pings have handled the failure, because the member may have another address. */
-  onUnreachable(to: string, why: string, { monotonicMs }: Now): void {
+  onUnreachable(to: string, { cause }: PeerProblem, { monotonicMs }: Now): void {
     const peer = this.#peerAt(to, monotonicMs);
-    if (peer?.member.isUp === false && why === REFUSED) peer.isRefusing = true;
+    if (peer?.member.isUp === false && cause === "connection-refused") peer.isRefusing = true;
   }
 
   onHungUp(to: string, { monotonicMs }: Now): void {

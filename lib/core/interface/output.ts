@@ -8,6 +8,7 @@ import type { EntryKey } from "../data/layout.ts";
 import type { Message } from "../wire/message.ts";
 import type { StorageKey } from "../ports.ts";
 import type { Dot } from "../data/dot.ts";
+import type { PeerProblem } from "./problems.ts";
 
 export type Output =
   /** A message to a peer, by its address. */
@@ -114,7 +115,7 @@ export type ReplicaEvent =
   | PrimaryEvent
   | { readonly kind: "peer-up"; readonly peer: string; readonly name: string; readonly movedTo?: string }
   /** `isNew` is true if the peer has not been up since this node started. */
-  | { readonly kind: "peer-down"; readonly peer: string; readonly why: string; readonly isNew?: boolean }
+  | ({ readonly kind: "peer-down"; readonly peer: string; readonly isNew?: boolean } & PeerProblem)
   /** `isNotified` is true if another member reported the peer. Otherwise the peer pinged this node. */
   | { readonly kind: "peer-learned"; readonly peer: string; readonly name: string; readonly isNotified?: boolean }
   /** This node cannot dial the member, and stops pinging it. `via`: the name of the peer that relays to it, if any. */

@@ -1,5 +1,5 @@
 /** The types of a node's status: which peers are up, how far the clocks differ, and the results of comparisons and scrubs. */
-import type { DownCause } from "./problem-codes.ts";
+import type { PeerProblem } from "./problems.ts";
 
 /** One peer, as this node sees it. */
 export interface MemberView {
@@ -27,13 +27,9 @@ export interface MemberView {
 }
 
 /** What pings and refused requests show about a peer. */
-export interface PeerFacts {
+export interface PeerFacts extends Partial<PeerProblem> {
   /** When it last went up or down. */
   readonly sinceMs: number;
-  /** Why it is down. */
-  readonly why?: string;
-  /** The code of `why`. */
-  readonly cause?: DownCause;
   readonly isFull?: true;
   /** How far its machine's clock is ahead of this node's cluster time, if it is clearly off. */
   readonly clockAheadMs?: number;

@@ -5,9 +5,6 @@ export const VOTERS_MAX = 9;
 /** With voters, only time ends a promise after a crash, so the lease is this much shorter than the failover time. */
 export const LEASES_PER_FAILOVER = 3;
 
-/** Why a member counts as down. */
-export const LACKS_VOTERS = "it runs without --voters, and this cluster has voters; restart it with the same list";
-
 /** A name on the list of voters. Each process that is admitted under the name gets a higher epoch, which voids the earlier ones. */
 export interface Seat {
   readonly name: string;

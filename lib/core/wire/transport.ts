@@ -20,7 +20,5 @@ export const SENDER_HEADER = "concord-sender";
 
 export const POLL_HEADERS = { prefer: `wait=${WAIT_MS / 1_000}` } as const;
 
-/** The only reason for `unreachable` that proves something: the peer's machine runs, and its process does not. */
-export const REFUSED = "connection refused";
-
-export const NOT_POLLING = "it has stopped polling this node";
+/** The HTTP header with a node's clock, in milliseconds since 1970, when it refuses a certificate for its dates. */
+export const CLOCK_HEADER = "concord-clock";

@@ -25,6 +25,10 @@ export const TLS_REASONS: Readonly<Record<string, string>> = {
   ERR_SSL_UNSUPPORTED_PROTOCOL: NO_TLS_13,
 };
 
+export function isAboutDates(code: string): boolean {
+  return code === "CERT_HAS_EXPIRED" || code === "CERT_NOT_YET_VALID";
+}
+
 /** Whether only a handshake fails with this code. Bytes that are not TLS can also arrive after a request was delivered. */
 export function isHandshakeError(code: string): boolean {
   return Object.hasOwn(TLS_REASONS, code) && TLS_REASONS[code] !== NO_TLS && code !== "EPROTO";

@@ -16,13 +16,14 @@ import { isAtBroker } from "./broker-address.ts";
 import type { Connection } from "./connection.ts";
 import { Exchanges, failureReason, type ExchangesDeps, type ExchangeResponse } from "./exchanges.ts";
 import { Presence, type BrokerNode, type PresenceDeps } from "./presence.ts";
+import { type PeerProblem, unreachable, wrongAnswer } from "../../core/interface/problems.ts";
 
 /** The part of the node that this transport uses. */
 export interface ServedNode {
   /** Why the node has stopped; undefined while it runs. */
   readonly stopped: Error | undefined;
   readonly backlog: { readonly isFull: boolean };
-  unreachable(to: string, why: string): void;
+  unreachable(to: string, problem: PeerProblem): void;
   moving(to: string, exchange: number, isResponding: boolean): void;
   /** A node was discovered at the broker. Ids are in their internal format: eight characters, one per byte. */
   discovered(discovery: { readonly address: string; readonly name: string; readonly id: string; readonly instance: string }): void;
@@ -82,7 +83,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
       known.add(address);
       node.discovered({ address, name, id: incarnationIn(id), instance: incarnationIn(instance) });
     },
-    onLeft: (address) => node.unreachable(address, "it has left the broker"),
+    onLeft: (address) => node.unreachable(address, LEFT),
   });
 
   const handleRequest = async (from: string, frame: Uint8Array): Promise<ExchangeResponse> => {
@@ -120,13 +121,16 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
 
   const exchange = async (to: string, message: Message): Promise<void> => {
     const instance = presence.instanceOf(to);
-    if (instance === undefined) return node.unreachable(to, connection().isUp ? "it has left the broker" : "the broker is down");
+    if (instance === undefined) return node.unreachable(to, connection().isUp ? LEFT : unreachable("the broker is down"));
     const response = await exchanges.request(instance, await encoded(message), () => node.moving(to, message.exchange, true));
     if (response.status === 204 || response.status === 503) return;
     if (response.status !== 200)
-      return node.unreachable(to, `it responded with ${response.status}: ${Buffer.from(response.body).toString("utf8", 0, 200)}`);
+      return node.unreachable(
+        to,
+        wrongAnswer(`it responded with ${response.status}: ${Buffer.from(response.body).toString("utf8", 0, 200)}`),
+      );
     const decoded = await runDeferred(decodeSteps(response.body), defer);
-    if (!decoded.ok) return node.unreachable(to, `its response is invalid: ${decoded.problem}`);
+    if (!decoded.ok) return node.unreachable(to, wrongAnswer(`its response is invalid: ${decoded.problem}`));
     if (decoded.message.kind === rowOf(message.kind).answer) gate.receive(to, withSenderAddress(to, decoded.message));
   };
 
@@ -142,7 +146,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
         .then(() => exchange(to, message))
         .catch((error: unknown) => {
           const why = failureReason(error);
-          if (why !== undefined && !isClosed) node.unreachable(to, why);
+          if (why !== undefined && !isClosed) node.unreachable(to, unreachable(why));
         })
         .finally(() => (pushesUnderWay -= pushes));
     },
@@ -155,7 +159,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
     announce: () => presence.announce(),
     onDown(why) {
       presence.forgetAll();
-      for (const address of known) node.unreachable(address, `the broker is down: ${why}`);
+      for (const address of known) node.unreachable(address, unreachable(`the broker is down: ${why}`));
       known.clear();
     },
     presentNodes: () => presence.presentNodes(performance.now()),
@@ -177,3 +181,5 @@ function encoded(message: Message): Promise<Uint8Array> {
 function withSenderAddress(address: string, message: Message): Message {
   return message.kind === "ping" || message.kind === "pong" ? { ...message, address } : message;
 }
+
+const LEFT: PeerProblem = { cause: "absent", why: "it has left the broker" };

@@ -18,8 +18,9 @@ import type { Message } from "../../core/wire/message.ts";
 import type { Log } from "../../core/ports.ts";
 import { isGatewayStatus } from "../auth/proxy-reason.ts";
 import type { BaseMemory } from "./base-memory.ts";
-import { reasonOfResponse } from "./http-reason.ts";
 import { BASE_STATUSES, type PeerResponse, type PeerRequest } from "./http.ts";
+import { problemOf, problemOfResponse, TIMED_OUT } from "./http-reason.ts";
+import { wrongAnswer, type PeerProblem } from "../../core/interface/problems.ts";
 
 export interface BasePeersDeps {
   readonly kv: Pick<Kv, "get" | "list" | "watch" | "hash">;
@@ -35,7 +36,7 @@ export interface BasePeersDeps {
   answered(from: string): void;
   /** Delivers the acknowledgement of a push. */
   receive(from: string, message: Message): void;
-  unreachable(to: string, why: string): void;
+  unreachable(to: string, problem: PeerProblem): void;
 }
 
 export interface BasePeers {
@@ -106,7 +107,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
     peer.needsAll = true;
     peer.dirty.clear();
     peer.waiting.length = 0;
-    if (!closed) deps.unreachable(peer.address, error instanceof Error ? error.message : String(error));
+    if (!closed) deps.unreachable(peer.address, problemOf(error) ?? TIMED_OUT);
   };
 
   const ping = async (peer: BasePeer): Promise<void> => {
@@ -149,7 +150,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
       if (closed) return;
       const peer = peerAt(to);
       if (message.kind === "ping") return run(peer, ping(peer));
-      if (!peer.isBase) return deps.unreachable(to, NO_ROUTE);
+      if (!peer.isBase) return deps.unreachable(to, wrongAnswer(NO_ROUTE));
       if (message.kind !== "push" || peer.waiting.length >= WAITING_MAX) return;
       peer.waiting.push(message.exchange);
       run(peer, update(peer));
@@ -169,7 +170,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
 async function checkPing(deps: BasePeersDeps, peer: BasePeer): Promise<void> {
   const { status, body } = await deps.request(peer.address, { method: "GET", path: "/ping" });
   const isPage = Buffer.from(body).toString("latin1", 0, 100).trimStart().startsWith("<");
-  if (isGatewayStatus(status)) throw new ConcordError("peer-failed", reasonOfResponse({ status, body }));
+  if (isGatewayStatus(status)) throw new ConcordError("peer-failed", problemOfResponse({ status, body }).why);
   if (status !== 200 || isPage) {
     const response = isPage && status === 200 ? "a page" : String(status);
     throw new ConcordError("peer-failed", `the server at this address is not a Concord node; it answers GET /ping with ${response}`);

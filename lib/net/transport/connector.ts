@@ -30,10 +30,19 @@ export function connectorOf(tls: TlsTexts | undefined, timeoutMs: number, respon
   return (options, callback) => {
     const [connect, timeoutError] = respondedRecently() ? [slow, congested] : [quick, noConnection];
     connect(options, (...[error, socket]) => {
-      if (error === null) callback(error, socket);
-      else callback(isTimeout(error) ? timeoutError() : error, null);
+      if (error === null) return callback(error, socket);
+      const reported = isTimeout(error) ? timeoutError() : error;
+      connectErrors.add(reported);
+      callback(reported, null);
     });
   };
+}
+
+const connectErrors = new WeakSet<object>();
+
+/** Whether the request has failed because its connection was never made. */
+export function isConnectError(error: unknown): boolean {
+  return connectErrors.has(error as object);
 }
 
 function isTimeout(error: Error): boolean {

@@ -1,12 +1,13 @@
 /** Explains why a request to a peer failed, for log lines such as "Peer … is down: connection refused". */
-import { REFUSED } from "../../core/wire/transport.ts";
-import { TLS_REASONS } from "../auth/tls-reason.ts";
+import { TLS_REASONS, isAboutDates } from "../auth/tls-reason.ts";
 import { proxyReason } from "../auth/proxy-reason.ts";
+import { REFUSED, unreachable, wrongAnswer, type PeerProblem } from "../../core/interface/problems.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { LinkResponse } from "./peer-link.ts";
 
 /** Error codes of the operating system and of undici. Other errors are shown with their own message. */
 const REASONS: Readonly<Record<string, string>> = {
   ...TLS_REASONS,
-  ECONNREFUSED: REFUSED,
   ECONNRESET: "the connection broke",
   EPIPE: "the connection broke",
   UND_ERR_SOCKET: "the connection broke",
@@ -31,18 +32,23 @@ const INCONCLUSIVE: ReadonlySet<string> = new Set([
 ]);
 
 /** Returns undefined for a request that timed out or was aborted, because the peer may still be reachable. */
-export function reasonOf(error: unknown): string | undefined {
+export function problemOf(error: unknown): PeerProblem | undefined {
   const codes = codesOf(error);
   if (codes.some((code) => INCONCLUSIVE.has(code))) return undefined;
+  if (codes.includes("ECONNREFUSED")) return REFUSED;
   const known = codes.find((code) => REASONS[code] !== undefined);
-  if (known !== undefined) return REASONS[known];
-  return error instanceof Error ? error.message : String(error);
+  if (known !== undefined) return { cause: isAboutDates(known) ? "certificate-dates" : "unreachable", why: REASONS[known]! };
+  if (error instanceof ConcordError && error.code === "peer-failed" && error.cause === undefined) return wrongAnswer(error.message);
+  return unreachable(error instanceof Error ? error.message : String(error));
 }
 
+export const TIMED_OUT = unreachable("no answer in time");
+
 /** A node says why it refuses a request. */
-export function reasonOfResponse({ status, body }: { readonly status: number; readonly body: Uint8Array }): string {
+export function problemOfResponse({ status, body, clockMs }: Pick<LinkResponse, "status" | "body" | "clockMs">): PeerProblem {
   const detail = /"error":"([^"\\]{1,200})/.exec(Buffer.from(body).toString("latin1", 0, 300))?.[1] ?? proxyReason(status);
-  return `it answered ${status}${detail === undefined ? "" : `: ${detail}`}`;
+  const why = `it answered ${status}${detail === undefined ? "" : `: ${detail}`}`;
+  return clockMs === undefined ? wrongAnswer(why) : { cause: "certificate-dates", why, clockMs };
 }
 
 /** True if the peer had closed the connection, possibly long before this request. */

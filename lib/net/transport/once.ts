@@ -2,14 +2,13 @@
  * Posts requests to a peer at most once, for requests that are not idempotent. Unlike http.ts it never resends after a broken connection,
  * and a failure says whether the peer may have acted. It has its own connections, so that clients cannot crowd out pings and pushes.
  */
-import { Pool, type buildConnector } from "undici";
-import type { ClusterKeys } from "../auth/cluster-key.ts";
-import { SigningSession, type SignedResponse } from "../auth/signing-session.ts";
-import type { TlsTexts } from "../auth/tls-files.ts";
 import { PEER_TIMEOUT_MS } from "../../core/wire/slow-links.ts";
-import { connectorOf } from "./connector.ts";
-import { reasonOf, reasonOfResponse } from "./http-reason.ts";
-import { IdleTimeout, inChunks } from "./idle-timeout.ts";
+import type { ClusterKeys } from "../auth/cluster-key.ts";
+import type { TlsTexts } from "../auth/tls-files.ts";
+import { isConnectError } from "./connector.ts";
+import { problemOf, problemOfResponse, TIMED_OUT } from "./http-reason.ts";
+import { IdleTimeout } from "./idle-timeout.ts";
+import { PeerLink } from "./peer-link.ts";
 
 export interface OnceOptions {
   /** The base URL under which the peers know this node. */
@@ -31,21 +30,12 @@ export class DeliveryError extends Error {
   }
 }
 
-interface Link {
-  readonly pool: Pool;
-  readonly basePath: string;
-  readonly session: SigningSession | undefined;
-  readonly tls: TlsTexts | undefined;
-}
-
 /** Far below the server's idle timeout: a request that meets a closing connection has an unknown outcome. */
 const KEEP_ALIVE_MS = 11_500;
 
 export class OnceClient {
   readonly #options: OnceOptions;
-  readonly #links = new Map<string, Link>();
-  /** The errors of connections that were never made. */
-  readonly #connectErrors = new WeakSet<object>();
+  readonly #links = new Map<string, PeerLink>();
   #isClosed = false;
 
   constructor(options: OnceOptions) {
@@ -59,18 +49,16 @@ export class OnceClient {
     let mayHaveActed = false;
     try {
       const link = this.#linkTo(to);
-      // A signing session first sends an empty request, and signs again after a 401.
-      const send = (line: { readonly path: string }, sent: string | Uint8Array | undefined, authorization?: string) => {
-        mayHaveActed = sent !== undefined;
-        return this.#send(link, line.path, sent, authorization, timeout);
-      };
-      const line = { method: "POST", path, from: this.#options.address };
-      const response = await (link.session?.exchange(line, body, send) ?? send(line, body));
+      const headers = { "content-type": "application/octet-stream", from: this.#options.address };
+      const response = await link.signed({ method: "POST", path, headers, body }, (request) => {
+        mayHaveActed = request.body !== undefined;
+        return link.send(request, timeout);
+      });
       if (response.status === 200) return response.body;
       mayHaveActed = response.status >= 500 && !(response.status === 503 && response.isBusy === true);
-      throw new Error(reasonOfResponse(response));
+      throw new Error(problemOfResponse(response).why);
     } catch (error) {
-      throw new DeliveryError(reasonOf(error) ?? "no answer in time", mayHaveActed && !this.#connectErrors.has(error as object), error);
+      throw new DeliveryError((problemOf(error) ?? TIMED_OUT).why, mayHaveActed && !isConnectError(error), error);
     } finally {
       timeout.end();
     }
@@ -88,56 +76,16 @@ export class OnceClient {
     await Promise.all([...this.#links.values()].map(({ pool }) => pool.destroy()));
   }
 
-  async #send(
-    { pool, basePath }: Link,
-    path: string,
-    body: string | Uint8Array | undefined,
-    authorization: string | undefined,
-    timeout: IdleTimeout,
-  ): Promise<SignedResponse> {
-    const { address: from, bytesMax } = this.#options;
-    const headers = { "content-type": "application/octet-stream", from, ...(authorization !== undefined && { authorization }) };
-    const response = await pool.request({
-      method: "POST",
-      path: basePath + path,
-      signal: timeout.signal,
-      ...inChunks(headers, body, timeout),
-    });
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    for await (const chunk of response.body as AsyncIterable<Buffer>) {
-      timeout.onProgress(true, chunk.length);
-      bytes += chunk.length;
-      if (bytes > bytesMax) throw new Error(`its answer has more than ${bytesMax} bytes`);
-      chunks.push(chunk);
-    }
-    return {
-      status: response.statusCode,
-      isBusy: response.headers["retry-after"] !== undefined,
-      seal: String(response.headers["authentication-info"] ?? ""),
-      body: chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks),
-    };
-  }
-
-  #linkTo(address: string): Link {
+  #linkTo(address: string): PeerLink {
     if (this.#isClosed) throw new Error("this node is stopping");
-    const { keys } = this.#options;
+    const { keys, bytesMax } = this.#options;
     const tls = this.#options.tls?.();
     const known = this.#links.get(address);
     if (known !== undefined && known.tls === tls) return known;
     // Renewed certificates need a new pool. Running requests finish on the old one.
     void known?.pool.close();
-    const url = new URL(address);
-    if (tls !== undefined && url.protocol !== "https:") throw new Error("its address uses http://, but this node requires TLS");
-    const connector = connectorOf(tls, PEER_TIMEOUT_MS, () => false);
-    const connect: buildConnector.connector = (options, callback) =>
-      connector(options, (...result) => {
-        if (result[0] !== null) this.#connectErrors.add(result[0]);
-        callback(...result);
-      });
-    const timeouts = { headersTimeout: 0, bodyTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS, keepAliveMaxTimeout: KEEP_ALIVE_MS };
-    const pool = new Pool(url.origin, { connect, allowH2: false, ...timeouts });
-    const link = { pool, basePath: url.pathname.replace(/\/$/, ""), session: keys && new SigningSession(keys), tls };
+    const times = { timeoutMs: PEER_TIMEOUT_MS, recentMs: 0, keepAliveMs: KEEP_ALIVE_MS };
+    const link = new PeerLink(address, { keys, tls, ...times, connectionsMax: null, responseBytesMax: bytesMax });
     this.#links.set(address, link);
     return link;
   }

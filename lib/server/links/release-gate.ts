@@ -7,6 +7,7 @@ import type { Log } from "../../core/ports.ts";
 import { rowOf, type Message, type Ping } from "../../core/wire/message.ts";
 import { UnstatedLevels } from "../../core/wire/release-13.ts";
 import type { HttpTransport } from "../../net/transport/http.ts";
+import type { Attention } from "../../core/interface/problems.ts";
 
 /** A refusal is reported for this long after the node's last ping. */
 const REPORT_MS = 120_000;
@@ -58,14 +59,16 @@ export class ReleaseGate {
     return this.#refusals.get(ping.name)?.instance === ping.instance && this.#whyRefused(ping) !== undefined;
   }
 
-  attention(): string[] {
-    return [...this.#refusals.values()].filter(({ atMs }) => performance.now() - atMs < REPORT_MS).map(({ text }) => text);
+  attention(): Attention[] {
+    return [...this.#refusals.values()]
+      .filter(({ atMs }) => performance.now() - atMs < REPORT_MS)
+      .map(({ text }) => ({ code: "no-exchange", text }));
   }
 
   #receivePing(from: string, ping: Ping, reply: Reply | undefined): void {
     const why = this.#whyRefused(ping);
     if (why === undefined) this.#node.receive(from, ping, reply);
-    else if (ping.kind === "pong") this.#node.unreachable(from, why);
+    else if (ping.kind === "pong") this.#node.unreachable(from, { cause: "too-old", why });
     else reply?.(undefined);
   }
 

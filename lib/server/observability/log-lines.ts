@@ -5,7 +5,6 @@ import type { RepairProgress, RepairReceipt, ReplicaEvent } from "../../core/int
 import { printableKey } from "../../core/rows/damaged.ts";
 import type { LogLevel } from "../../core/ports.ts";
 import type { ScrubReport } from "../../core/interface/status.ts";
-import { REFUSED } from "../../core/wire/transport.ts";
 import { isAtBroker } from "../../net/mqtt/broker-address.ts";
 import { aloneText, keptText, refusedText } from "./attention.ts";
 import { lineOfPrimary } from "./primary.ts";
@@ -155,7 +154,7 @@ function lineOfMember(event: EventOf<`peer-${string}` | "alone">): Line {
       return info(`Peer ${event.peer} is up${event.movedTo === undefined ? "" : `, at ${event.movedTo}`}`);
     case "peer-down":
       // This is normal when several nodes start at the same time.
-      if (event.isNew === true && event.why === REFUSED) return info(`Peer ${event.peer} is not up yet`);
+      if (event.isNew === true && event.cause === "connection-refused") return info(`Peer ${event.peer} is not up yet`);
       return warn(`Peer ${event.peer} is down: ${event.why}`);
     case "peer-merged":
       return debug(event.into === undefined ? `${event.peer} is this node itself` : `${event.peer} and ${event.into} are the same node`);

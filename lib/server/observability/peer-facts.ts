@@ -1,11 +1,11 @@
 /** What this node knows about a peer without asking for its status. For a spoke, which it cannot ask, that is all that operators see. */
 import { hash } from "node:crypto";
 import type { Peer, Replica } from "../../cluster/replica/replica.ts";
-import { downCauseOf } from "../../core/interface/problem-codes.ts";
 import type { PeerFacts } from "../../core/interface/status.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import { publishedField, type Publish } from "../bulletin.ts";
 import type { Refusal } from "./denials.ts";
+import type { PeerProblem } from "../../core/interface/problems.ts";
 
 /** A smaller offset may be the delay of a congested link. */
 const CLOCK_ERROR_MS = 30_000;
@@ -37,12 +37,15 @@ export function createPeerFacts(
       ...((publishedField(replica.reportOf(member), "mergeRules") ?? mergeRules) !== mergeRules && { hasOtherMergeRules: true }),
     };
   };
-  const factsIfDown: FactsOf = ({ id, isSpoke, sinceMs, lastSeenMs, whyDown }) => {
+  const factsIfDown: FactsOf = ({ id, isSpoke, sinceMs, lastSeenMs, problem }) => {
     const refusal = refusalOf(id);
-    const why = refusal !== undefined && refusal.atMs > lastSeenMs ? `it calls, but is refused: ${refusal.problem}` : whyDown;
+    const latest: PeerProblem | undefined =
+      refusal !== undefined && refusal.atMs > lastSeenMs
+        ? { cause: "call-refused", why: `it calls, but is refused: ${refusal.problem}` }
+        : problem;
     // The last contact outlasts a restart of this node.
     const contactMs = isSpoke ? members.contacts.holders.find((holder) => holder.id === id)?.contactMs : undefined;
-    return { sinceMs: Math.round(Math.min(sinceMs, contactMs ?? Infinity)), ...(why !== undefined && { why, cause: downCauseOf(why) }) };
+    return { sinceMs: Math.round(Math.min(sinceMs, contactMs ?? Infinity)), ...latest };
   };
   return (member) => (member.isUp ? factsIfUp(member) : factsIfDown(member));
 }

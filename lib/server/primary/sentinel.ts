@@ -11,7 +11,7 @@ import type { Listeners } from "../listeners.ts";
 import type { NodePart } from "../parts.ts";
 import { refusalOf } from "./gate.ts";
 import type { PrimaryPart } from "./part.ts";
-import { REFUSED } from "../../core/wire/transport.ts";
+import type { DownCause } from "../../core/interface/problems.ts";
 
 export interface SentinelPartDeps {
   /** It must have a primary. */
@@ -40,10 +40,10 @@ export async function createSentinel({ node, part, channels, publish, server: { 
     for (const { id, url } of nodes) urls.set(id, url);
   };
 
-  const instances = (id: string, isUp: boolean, whyDown?: string): Instance[] => {
+  const instances = (id: string, isUp: boolean, cause?: DownCause): Instance[] => {
     const url = urls.get(printableId(id));
     if (url === undefined) return [];
-    const hasExited = !isUp && whyDown === REFUSED;
+    const hasExited = !isUp && cause === "connection-refused";
     return [{ ...instanceOf(printableId(id), url), sentinelPort: sentinelPortIn(replica.reportOf({ id })), isUp, hasExited }];
   };
 
@@ -55,7 +55,7 @@ export async function createSentinel({ node, part, channels, publish, server: { 
     const self = instances(replica.self.id, true)[0] ?? before!.self;
     const peers = replica.membership
       .peers()
-      .flatMap(({ id, address, isUp, whyDown }) => instances(id, reached.has(address), isUp ? undefined : whyDown));
+      .flatMap(({ id, address, isUp, problem }) => instances(id, reached.has(address), isUp ? undefined : problem?.cause));
     const [serving] = current === undefined ? [] : instances(current.id, true);
     // Before the first election, clients are sent here, where their requests wait for it.
     const last = before?.master ?? self;

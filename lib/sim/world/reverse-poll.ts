@@ -43,7 +43,7 @@ export function createReversePolls({ machine, network, transport, replica, node,
     poll: (to, message, waits, onResult) => network.poll(machine.name, to, message, waits, (polled) => later(0, () => onResult(polled))),
     node: {
       receive: (from, message, reply) => node().receive(from, message, reply),
-      unreachable: (to, why) => node().unreachable(to, why),
+      unreachable: (to, problem) => node().unreachable(to, problem),
     },
     pingEveryMs,
     membership: replica.membership,

@@ -1,5 +1,5 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
-import type { DownCause } from "../../core/interface/problem-codes.ts";
+import type { DownCause } from "../../core/interface/problems.ts";
 import { attentionIn, causeOf, nameOf, type Cluster, type ClusterNode, type NodeReport, type SlotsReport } from "../status.ts";
 import { clockTime, count, duration, listed, plural, sentence, size, keyText } from "../format.ts";
 import type { Finding } from "./finding.ts";

@@ -56,10 +56,8 @@ export function clockFindings(name: string, aheadMs = 0): Finding[] {
 /** Certificates are checked by the system clock. `nowMs`: that of the operator's machine, which has accepted the queried node's. */
 export function certificateClocks({ nodes }: Cluster, nowMs: number): Finding[] {
   const refused = nodes.filter((node) => causeOf(node) === "certificate-dates");
-  const clockOf = ({ status, why = "" }: ClusterNode): number =>
-    status?.clock === undefined
-      ? Date.parse(/^it answered 403.* shows (\S+)/.exec(why)?.[1] ?? "")
-      : status.clock.nowMs + status.clock.aheadMs;
+  const clockOf = ({ status, clockMs = NaN }: ClusterNode): number =>
+    status?.clock === undefined ? clockMs : status.clock.nowMs + status.clock.aheadMs;
   const off = refused.length === 0 ? [] : [nodes[0]!, ...refused].filter((node) => Math.abs(clockOf(node) - nowMs) > 10 * MINUTE_MS);
   return off.map((node) => ({
     what: `The clock of ${nameOf(node)} is ${offText(clockOf(node) - nowMs)} this machine's`,

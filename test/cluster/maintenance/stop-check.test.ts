@@ -5,6 +5,7 @@ import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { at, createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
+import { REFUSED } from "../../../lib/core/interface/problems.ts";
 
 const unconfirmed = (name: string) => `${name} has not confirmed yet that it holds all of this node's data`;
 
@@ -101,7 +102,7 @@ test("a stop proves anew what a peer has sent since the yes, if that peer is gon
   await flushMicrotasks();
   t.deepEqual(question.conclude(), []);
   network.detach("b");
-  a.node.unreachable("b", "connection refused");
+  a.node.unreachable("b", REFUSED);
   await flushMicrotasks();
   t.deepEqual(question.conclude(), [unconfirmed("c")]);
 });
@@ -119,7 +120,7 @@ test("a stop proves anew a write that is never pushed", async (t) => {
 test("a stop proves anew what has come from a node that was down at the yes", async (t) => {
   const { a, b, network, answerTo, silence } = await createCluster({ a: {}, b: {}, c: {} });
   silence("b");
-  a.node.unreachable("b", "connection refused");
+  a.node.unreachable("b", REFUSED);
   await flushMicrotasks();
   const question = a.check.askBeforeStop();
   t.deepEqual(await answerTo(question), []);
@@ -127,7 +128,7 @@ test("a stop proves anew what has come from a node that was down at the yes", as
   await b.kv.write([{ key: "of b", value: Buffer.from("1") }]);
   await flushMicrotasks();
   network.detach("b");
-  a.node.unreachable("b", "connection refused");
+  a.node.unreachable("b", REFUSED);
   await flushMicrotasks();
   t.truthy(a.kv.get("of b"));
   t.deepEqual(question.conclude(), [unconfirmed("c")]);

@@ -4,6 +4,7 @@ import type { Output } from "../../../lib/core/interface/output.ts";
 import { createPeerList, type Membership } from "../../../lib/cluster/membership/membership.ts";
 import { Pinger } from "../../../lib/cluster/membership/pinger.ts";
 import { at } from "../../support/deterministic.ts";
+import { REFUSED } from "../../../lib/core/interface/problems.ts";
 
 /** Like localhost, this address resolves to the sender. */
 export const LOCAL = "local";
@@ -103,7 +104,7 @@ export class MultiAddressNodes {
       if (sender !== undefined)
         this.#apply(
           from,
-          sender.pinger.onUnreachable(to, "refused", () => SUMMARY, now),
+          sender.pinger.onUnreachable(to, REFUSED, () => SUMMARY, now),
         );
       return;
     }

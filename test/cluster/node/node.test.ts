@@ -22,6 +22,7 @@ import {
 import { json, openTestStore } from "../../support/stores.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { everyOf, propertyOf } from "../../support/explained.ts";
+import { unreachable } from "../../../lib/core/interface/problems.ts";
 
 const put = (key: string, text = "1"): Operation => ({ key, write: json(text) });
 
@@ -175,7 +176,7 @@ test("a storage failure rejects all pending and later requests, and is reported 
   t.is(held.node.stopped?.message, "no room");
   t.deepEqual(await errorCodes(held.node), ["disk-full", "disk-full"]);
   held.node.tick();
-  held.node.unreachable("b", "gone");
+  held.node.unreachable("b", unreachable("gone"));
   held.node.receive("b", await pushFrom("b", "n"), (reply) => replies.push(reply));
   await held.node.stop();
   t.deepEqual([held.storage.batches.length, held.failures.length, held.sent.length, replies.length], [1, 1, 0, 2]);

@@ -10,6 +10,7 @@ import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOpti
 import { longTest } from "../../support/long.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
 import { compared, everyOf, including, someOf } from "../../support/explained.ts";
+import { REFUSED } from "../../../lib/core/interface/problems.ts";
 
 const PRIMARY = { name: "mymaster", failoverMs: 3_000 };
 
@@ -51,7 +52,7 @@ class Cluster {
         if (this.slow?.name === address) this.#delayed.push({ atMs: clock.now().monotonicMs + this.slow.delayMs, deliver });
         else deliver();
       },
-      unreachable: (to) => node.unreachable(to, "connection refused"),
+      unreachable: (to) => node.unreachable(to, REFUSED),
     });
     return started;
   }

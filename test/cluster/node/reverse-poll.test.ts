@@ -9,6 +9,7 @@ import { Poller } from "../../../lib/cluster/node/poller.ts";
 import { ReversePolling } from "../../../lib/cluster/node/reverse-poll.ts";
 import { at } from "../../support/deterministic.ts";
 import { compared, including, related } from "../../support/explained.ts";
+import { REFUSED } from "../../../lib/core/interface/problems.ts";
 
 const LINK_MS = 10;
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
@@ -106,7 +107,7 @@ class Town {
   #send(from: Host, to: string, message: Message): void {
     this.later(LINK_MS, () => {
       const host = this.hosts.get(to);
-      if (host === undefined || this.shut.has(`${from.name}→${to}`)) return from.reversePolling.unreachable(to, "connection refused");
+      if (host === undefined || this.shut.has(`${from.name}→${to}`)) return from.reversePolling.unreachable(to, REFUSED);
       host.reversePolling.request(from.name, message, (reply) => {
         if (reply !== undefined) this.later(LINK_MS, () => from.reversePolling.receive(to, reply));
       });

@@ -16,6 +16,7 @@ import { Events } from "../../../lib/sim/events.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createRandom, START_MS } from "../../support/deterministic.ts";
 import { openTestStore } from "../../support/stores.ts";
+import { REFUSED } from "../../../lib/core/interface/problems.ts";
 
 export interface Machine {
   readonly address: string;
@@ -127,7 +128,7 @@ export class ScenarioCluster {
       const cut = this.cuts.findLast((one) => separates(one) && message.kind.startsWith(one.kinds));
       const receiver = this.machines.get(to)?.process;
       if (sender !== this.machine(from).process) return;
-      if (isRequest && (cut?.refuses ?? receiver === undefined)) return sender?.node.unreachable(to, "connection refused");
+      if (isRequest && (cut?.refuses ?? receiver === undefined)) return sender?.node.unreachable(to, REFUSED);
       if (cut !== undefined || receiver === undefined) return;
       this.#observer.onMessage(from, to, frame.message);
       receiver.node.receive(from, frame.message, (reply) => reply && this.#send(to, from, reply, false));

@@ -17,7 +17,7 @@ async function leave(...nodes: DrivenNode[]): Promise<void> {
 /** Everything that reaches the node passes `filter`, which may change or drop it. */
 function intercept(network: MemoryNetwork, { node }: DrivenNode, filter: (message: Message) => Message | undefined): void {
   network.attach(node.replica.self.address, {
-    unreachable: (to, why) => node.unreachable(to, why),
+    unreachable: (to, problem) => node.unreachable(to, problem),
     receive(from, message, reply) {
       const passed = filter(message);
       if (passed !== undefined) node.receive(from, passed, reply);

@@ -13,6 +13,7 @@ import { at, START_MS } from "../../support/deterministic.ts";
 import { createTestReplica, summarizeOutputs } from "../../support/driven-nodes.ts";
 import { dots, json, openTestStore, stateOf, textsOf } from "../../support/stores.ts";
 import { compared, including, related } from "../../support/explained.ts";
+import { REFUSED } from "../../../lib/core/interface/problems.ts";
 
 const put = (key: string, text = "1", more = {}): Operation => ({ key, write: json(text, more) });
 
@@ -225,7 +226,7 @@ test("a peer in sync is unscheduled, and a peer that goes down loses its queue a
   t.is(replica.repairingWith, "b");
   write(replica, [put("k")]);
   t.is(replica.load.pushKeys, 1);
-  const down = replica.step({ type: "unreachable", to: "b", why: "connection refused" }, at(5));
+  const down = replica.step({ type: "unreachable", to: "b", problem: REFUSED }, at(5));
   t.deepEqual(summarizeOutputs(down), ["peer-down b", "repair-ended", "continue"], "the sketch of the received entries is built now");
   t.deepEqual([replica.repairingWith, replica.load.pushKeys], [undefined, 0]);
 });
@@ -288,7 +289,7 @@ test("unsolicited responses and a continue without pending work are ignored", as
   const messages: Message[] = [answer, pingFrom("b", replica, "pong", 9), { kind: "push-ack", exchange: 5, accepted: true }];
   for (const message of messages) t.deepEqual(hear(replica, "b", message), [], message.kind);
   t.deepEqual(replica.step({ type: "continue" }, at(0)), []);
-  t.deepEqual(replica.step({ type: "unreachable", to: "stranger", why: "" }, at(0)), []);
+  t.deepEqual(replica.step({ type: "unreachable", to: "stranger", problem: REFUSED }, at(0)), []);
 });
 
 /** A context with gaps, which another node has seen without gaps. */

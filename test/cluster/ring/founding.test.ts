@@ -6,6 +6,7 @@ import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
 import { TABLE } from "../../../lib/core/partitions/partition-rows.ts";
 import { holds } from "../../support/property.ts";
 import { joining, keys, listing, VirtualRing } from "./virtual-ring.ts";
+import { REFUSED } from "../../../lib/core/interface/problems.ts";
 
 const PARTITIONS = 4;
 
@@ -66,7 +67,7 @@ test("a wiped first node without peers hears from its ring before it founds anot
   await cluster.settle();
   await cluster.write(keys(12));
   cluster.wipe("n1");
-  for (const name of ["n2", "n3"]) cluster.machine(name).unreachable("n1", "connection refused");
+  for (const name of ["n2", "n3"]) cluster.machine(name).unreachable("n1", REFUSED);
   await cluster.start("n1");
   await cluster.settle();
   t.is(cluster.world.coverage.of("founded"), PARTITIONS);
@@ -89,7 +90,7 @@ for (const [share, names] of [
     }
     await cluster.start(...names);
     await cluster.pass(2_000);
-    for (const holder of cluster.running) holder.unreachable("n1", "connection refused");
+    for (const holder of cluster.running) holder.unreachable("n1", REFUSED);
     await cluster.start("n1");
     await cluster.settle();
     t.is(cluster.world.coverage.of("founded"), PARTITIONS);

@@ -6,6 +6,7 @@ import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createDrivenCluster, createDrivenNode, type DrivenNode } from "../../support/driven-nodes.ts";
 import { rowsOf } from "../../support/stores.ts";
+import { unreachable } from "../../../lib/core/interface/problems.ts";
 
 const bytes = (text: string | Buffer): Buffer => Buffer.from(text);
 
@@ -63,9 +64,9 @@ export async function startNodes(count: number, merge: readonly string[] = []): 
       const receive: typeof node.receive = (from, message, reply) => {
         const sender = nodes[names.indexOf(from)]!;
         if (linked.includes(sender) && linked.includes(nodes[at]!)) node.receive(from, message, reply);
-        else sender.node.unreachable(name, "the link is cut");
+        else sender.node.unreachable(name, unreachable("the link is cut"));
       };
-      network.attach(name, { receive, unreachable: (to, why) => node.unreachable(to, why) });
+      network.attach(name, { receive, unreachable: (to, problem) => node.unreachable(to, problem) });
     }
   };
   return {
@@ -79,7 +80,7 @@ export async function startNodes(count: number, merge: readonly string[] = []): 
           if (message.kind !== "push") node.receive(from, message, reply);
           else reply?.({ kind: "push-ack", exchange: message.exchange, accepted: true });
         };
-        network.attach(name, { receive, unreachable: (to, why) => node.unreachable(to, why) });
+        network.attach(name, { receive, unreachable: (to, problem) => node.unreachable(to, problem) });
       }
       const result = await work();
       await tick(0);

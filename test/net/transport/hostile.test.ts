@@ -27,7 +27,7 @@ function createRecorder(t: ExecutionContext, timeoutMs = PATIENCE_MS): { readonl
   const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs });
   transport.attach({
     receive: (_from, message) => void reports.push(message.kind),
-    unreachable: (_to, why) => void reports.push(why),
+    unreachable: (_to, { why }) => void reports.push(why),
     sendToBasePeer: () => void reports.push("base"),
   });
   t.teardown(() => transport.close());

@@ -141,6 +141,7 @@ export const valueMembers = {
 /** What the responding node knows about a peer that is up. */
 export const peerFacts = {
   cause: v.optional(v.pipe(v.string(), v.description("A code for why it is down, such as connection-refused or unreachable."))),
+  clockMs: v.optional(v.pipe(v.number(), v.description("What its clock showed when it refused a certificate for its dates."))),
   isFull: v.optional(v.pipe(v.literal(true), v.description("Its disk has no room for new values."))),
   clockAheadMs: v.optional(
     v.pipe(v.number(), v.description("How far its machine's clock is ahead of the cluster time, if it is over 30 s off.")),

@@ -3,7 +3,6 @@
  *
  * Until then the copies merge, as they do without voters, and every candidate repairs from a quorum before it serves.
  */
-import { LACKS_VOTERS } from "../../../core/interface/voters.ts";
 import type { Now } from "../../../core/ports.ts";
 import type { Store } from "../../../core/store/store.ts";
 import { sameClaim, type Claim } from "../../../core/wire/heartbeat.ts";
@@ -80,7 +79,7 @@ export class HistoryStart {
   /** Afterwards, the writes of a member without voters could no longer be merged. */
   #awaitsMember(peers: readonly ElectionPeer[], nowMs: number): boolean {
     const unfit = peers.filter(({ member, voter }) => member.name !== "" && voter === undefined);
-    if (unfit.some(({ member }) => member.isUp || member.whyDown === LACKS_VOTERS)) this.#unfitMs = nowMs;
+    if (unfit.some(({ member }) => member.isUp || member.problem?.cause === "no-voters")) this.#unfitMs = nowMs;
     return unfit.length > 0 && nowMs - this.#unfitMs < RESTART_FACTOR * this.#failoverMs;
   }
 
