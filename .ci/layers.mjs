@@ -70,8 +70,8 @@ const layers = {
       "lib/net/auth/tls-reason.ts",
       "lib/net/auth/proxy-reason.ts",
       "lib/core/data/binary-keys.ts",
-      "lib/core/errors.ts",
       "lib/core/json/json.ts",
+      "lib/core/json/json-slices.ts",
       "lib/core/json/text.ts",
       "lib/core/partitions/hash-slot.ts",
       "lib/core/secrets.ts",
@@ -94,9 +94,9 @@ const layers = {
   // Runs only in browsers, and uses only the node's HTTP API.
   web: {
     from: [
-      "lib/client/sdk/json-text.ts",
-      "lib/client/sdk/watch.ts",
-      ...["voters", "status", "problem-codes"].map((name) => `lib/core/interface/${name}.ts`),
+      "lib/core/json/json-slices.ts",
+      ...["error", "exchange", "signals", "watch"].map((name) => `lib/client/sdk/${name}.ts`),
+      ...["voters", "status", "problems"].map((name) => `lib/core/interface/${name}.ts`),
     ],
   },
   server: {
@@ -124,6 +124,7 @@ const layers = {
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
       ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
       ...["lib/core/data/binary-keys.ts", "lib/core/collections/stream-records.ts", "lib/core/json/json-parts.ts"],
+      "lib/core/json/json-slices.ts",
       "lib/runtime/suggest.ts",
       "lib/runtime/text-file.ts",
       ...["lib/core/secrets.ts", "lib/core/data/layout.ts"],

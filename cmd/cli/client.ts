@@ -1,9 +1,11 @@
 /** Shared by all commands that connect to a node: the flags for its URL, token and CA, and advice for connection errors. */
 import { createClient, type Client } from "../../lib/client/sdk/client.ts";
 import { DATABASES } from "../../lib/core/data/reserved-keys.ts";
-import { TLS_REASONS, tlsCureFor } from "../../lib/net/auth/tls-reason.ts";
+import { tlsCureFor } from "../../lib/net/auth/tls-reason.ts";
 import { clientFailure, Failure, usageFailure } from "./exit.ts";
 import { readNodeUrl, readPeerUrls } from "./settings.ts";
+import { ClientError } from "../../lib/client/sdk/error.ts";
+import { connectionCodeOf } from "../../lib/client/sdk/http.ts";
 
 export const CLIENT_FLAGS = {
   node: {
@@ -105,20 +107,20 @@ export async function readCa(values: ClientValues): Promise<string | undefined> 
 }
 
 function withAdvice(error: unknown, values: ClientValues): unknown {
-  if (!(error instanceof Failure)) return error;
-  const advice = adviceOn(error.message, values);
+  if (!(error instanceof Failure) || !(error.cause instanceof ClientError)) return error;
+  const advice = adviceOn(error.cause, values);
   return advice === undefined ? error : new Failure(error.exitCode, `${error.message}; ${advice}`, { cause: error.cause });
 }
 
-function adviceOn(problem: string, { node, "token-file": tokenFile, "tls-ca": tlsCa }: ClientValues): string | undefined {
+function adviceOn(error: ClientError, { node, "token-file": tokenFile, "tls-ca": tlsCa }: ClientValues): string | undefined {
   const { protocol, port } = new URL(node);
-  if (problem.includes("a token is needed") && tokenFile === undefined) return "pass a token file with --token-file";
-  if (!problem.startsWith("no node answers")) return undefined;
+  if (error.code === "no-token" && tokenFile === undefined) return "pass a token file with --token-file";
+  const code = connectionCodeOf(error);
+  if (code === undefined) return undefined;
   const trustCa = tlsCa === undefined ? "pass the CA certificate with --tls-ca" : "pass the ca.crt that signed it with --tls-ca";
-  if (protocol === "https:")
-    return tlsCureFor(Object.keys(TLS_REASONS).find((code) => problem.includes(`(${TLS_REASONS[code]})`)) ?? "", trustCa);
+  if (protocol === "https:") return tlsCureFor(code, trustCa);
   // A port with TLS closes a plain connection without a word.
-  if (problem.includes("(connection reset)"))
+  if (code === "ECONNRESET")
     return `if the node uses TLS, pass --node=${node.replace("http:", "https:")}${tlsCa === undefined ? " --tls-ca=certs/ca.crt" : ""}`;
   return `choose another node with --node=URL, or start this one. For a new single node: concord serve --port=${port === "" ? "80" : port} --peers=`;
 }

@@ -10,6 +10,7 @@ import { createProgress, recordsIn } from "./files/progress.ts";
 import { printable } from "../cli/terminal.ts";
 import { followLinks, namesStream, toFile, toOutput, type Target } from "./files/target.ts";
 import { bytesText, counted } from "./status.ts";
+import { ClientError } from "../../lib/client/sdk/error.ts";
 
 export const backup = createCommand({
   name: "backup",
@@ -114,8 +115,8 @@ async function copyTo(target: Target, pieces: AsyncIterable<Uint8Array>): Promis
   return bytes;
 }
 
-/** Converts a ConcordError to a Failure. Other errors are returned unchanged, because withClient converts the client's errors. */
 function failureOf(error: unknown, outcome: string): unknown {
+  if (error instanceof ClientError) return new Failure(EXIT.refused, `${error.message}; ${outcome}`, { cause: error });
   if (!(error instanceof ConcordError)) return error;
   const { code, message } = error;
   if (code === "invalid" || code === "disk-full") return filesFailure(error);

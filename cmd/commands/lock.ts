@@ -69,8 +69,8 @@ function withCommand(words: readonly string[]): Command {
 
 function createWaitReporter({ stderr }: Terminal): (why: ClientError) => void {
   const reported = new Set<string>();
-  return ({ code, message }) => {
-    if (!reported.has(code)) stderr.write(`concord lock: waiting: ${printable(message.replace(/^\S+ refused: /, ""))}\n`);
+  return ({ code, detail }) => {
+    if (!reported.has(code)) stderr.write(`concord lock: waiting: ${printable(detail)}\n`);
     reported.add(code);
   };
 }
@@ -83,8 +83,7 @@ async function acquire(attempt: (options: LockOptions) => Promise<Lock>, options
       return await attempt({ ...options, waitMs: Math.max(0, untilMs - performance.now()) });
     } catch (error) {
       if (!(error instanceof ClientError && (error.code === "condition-failed" || UNDECIDED.test(error.code)))) throw error;
-      if (performance.now() >= untilMs)
-        throw new Failure(EXIT.lockBusy, `${error.message.replace(/^\S+ refused: /, "")}; the command was not run`);
+      if (performance.now() >= untilMs) throw new Failure(EXIT.lockBusy, `${error.detail}; the command was not run`);
     }
   }
 }

@@ -3,12 +3,12 @@
  * prints `reset` if it cannot resume.
  */
 import type { WatchEvent } from "../../lib/client/sdk/client.ts";
-import { valuesAsTexts } from "../../lib/client/sdk/json-text.ts";
-import type { ConcordError } from "../../lib/core/errors.ts";
+import { valuesAsTexts } from "../../lib/core/json/json-slices.ts";
 import { KEY_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
 import { createPaint, printable, writeAll, type Colour, type Paint } from "../cli/terminal.ts";
+import type { ClientError } from "../../lib/client/sdk/error.ts";
 
 const COLOURS: Readonly<Record<WatchEvent["kind"], Colour>> = { put: "green", delete: "red", expire: "yellow", reset: "magenta" };
 
@@ -42,7 +42,7 @@ export const watch = createCommand({
   async run({ prefix, types, json, ...connection }, { stdout, stderr }) {
     const paint = createPaint(stdout);
     await withClient(connection, async (client) => {
-      const onBreak = ({ code, message }: ConcordError): void => {
+      const onBreak = ({ code, message }: ClientError): void => {
         stderr.write(`concord watch: ${code === "unavailable" ? printable(message) : "connection lost; reconnecting"}\n`);
       };
       for await (const event of client.watch({ prefix, onBreak })) {

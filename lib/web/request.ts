@@ -1,9 +1,13 @@
 /**
- * The page's HTTP client. Requests and results are plain objects.
+ * The page's requests, which the client library sends. Requests and results are plain objects.
  *
  * The same request object is sent here and formatted by curl.ts, so the command next to a button always matches the button. Errors are
  * returned instead of thrown, so that each component can show its own. The access token is kept only in memory.
  */
+import { ClientError } from "../client/sdk/error.ts";
+import { exchange, openStream, type Fetch, type Reply as NodeReply, type Transport, type Stream } from "../client/sdk/exchange.ts";
+import { onAbort } from "../client/sdk/signals.ts";
+
 export interface ApiRequest {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
   /** Relative to the node's base URL, without a leading slash: `v1/kv/hello?ttl=60`. */
@@ -12,11 +16,8 @@ export interface ApiRequest {
   readonly body?: string | Blob;
 }
 
-export interface Reply {
+export interface Reply extends NodeReply {
   readonly ok: true;
-  readonly status: number;
-  readonly headers: Headers;
-  readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
 export interface ApiFailure {
@@ -43,42 +44,41 @@ const TIMEOUT_MS = 12_000;
 
 const SUCCESSES = [200, 201, 202, 204, 300];
 
+/** The longest possible timer: a stream may be silent for any time. */
+const NO_IDLE_TIMEOUT_MS = 2 ** 31 - 1;
+
+/** A proxy in front of the page may need its cookies. */
+const fetchWithCookies: Fetch = (input, init) => fetch(input, { ...init, credentials: "same-origin" });
+
 /** `base` must end with a slash. */
 export function createApiClient(base: string, shownBase = base.replace(/\/$/, "")): ApiClient {
-  let token: string | undefined;
-  const fetchWithToken = async (request: ApiRequest, signal: AbortSignal): Promise<Response> => {
-    const auth = token === undefined ? {} : { authorization: `Bearer ${token}` };
-    const { method, path, headers, body = null } = request;
-    return fetch(base + path, { method, headers: { ...headers, ...auth }, body, signal, credentials: "same-origin" });
-  };
+  let transport: Transport = { fetch: fetchWithCookies, token: undefined, timeoutMs: TIMEOUT_MS };
   return {
     shownBase,
     get hasToken() {
-      return token !== undefined;
+      return transport.token !== undefined;
     },
-    logIn: (given) => {
-      token = given;
+    logIn: (token) => {
+      transport = { ...transport, token };
     },
-    async send(request) {
+    async send({ body, ...request }) {
       try {
-        const response = await fetchWithToken(request, AbortSignal.timeout(TIMEOUT_MS));
-        const bytes = new Uint8Array(await response.arrayBuffer());
-        const { status, headers } = response;
-        return SUCCESSES.includes(status) ? { ok: true, status, headers, bytes } : parseError(status, bytes);
+        const sent = body instanceof Blob ? new Uint8Array(await body.arrayBuffer()) : body;
+        return {
+          ok: true,
+          ...(await exchange(transport, base, { ...request, ...(sent !== undefined && { body: sent }), accepted: SUCCESSES })),
+        };
       } catch (error) {
-        return networkError(error);
+        return failureOf(error);
       }
     },
     async stream(path, signal, lastId = "") {
       try {
         const headers = lastId === "" ? {} : { "last-event-id": lastId };
-        const response = await fetchWithToken({ method: "GET", path, headers }, signal);
-        if (response.status !== 200 || response.body === null) {
-          return parseError(response.status, new Uint8Array(await response.arrayBuffer()));
-        }
-        return chunksOf(response.body);
+        const stream = await openStream(transport, base, { method: "GET", path, headers, signal, accepted: [200] }, NO_IDLE_TIMEOUT_MS);
+        return chunksUntil(signal, stream);
       } catch (error) {
-        return networkError(error);
+        return failureOf(error);
       }
     },
   };
@@ -98,33 +98,21 @@ export function jsonOf(reply: Pick<Reply, "bytes">): unknown {
   return JSON.parse(textOf(reply));
 }
 
-/** Nodes put the error message in one of three fields. */
-function parseError(status: number, bytes: Uint8Array): ApiFailure {
-  const code = status === 401 ? "no-token" : status === 404 ? "missing" : status === 502 ? "away" : "refused";
-  let message = `the node responded with status ${status}`;
-  try {
-    const body = JSON.parse(new TextDecoder().decode(bytes)) as Record<string, unknown>;
-    const detail = body["detail"] ?? body["error"] ?? body["message"];
-    const hint = body["hint"];
-    if (typeof detail === "string") message = typeof hint === "string" ? `${detail}. ${hint}` : detail;
-  } catch {
-    // Probably a proxy's HTML error page. The status is enough.
+function failureOf(error: unknown): ApiFailure {
+  const { code, status, detail, hint } = error instanceof ClientError ? error : new ClientError("unreachable", "");
+  if (status === undefined) {
+    const message = code === "timeout" ? `no response within ${TIMEOUT_MS / 1_000} s` : "the node is not responding";
+    return { ok: false, code: "away", status: 0, message };
   }
-  return { ok: false, code, status, message };
+  const kind = status === 401 ? "no-token" : status === 404 ? "missing" : status === 502 ? "away" : "refused";
+  return { ok: false, code: kind, status, message: hint === undefined ? detail : `${detail}. ${hint}` };
 }
 
-function networkError(error: unknown): ApiFailure {
-  const timedOut = error instanceof DOMException && error.name === "TimeoutError";
-  const message = timedOut ? `no response within ${TIMEOUT_MS / 1_000} s` : "the node is not responding";
-  return { ok: false, code: "away", status: 0, message };
-}
-
-/** Not every browser supports `for await` on a stream. */
-async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const reader = body.getReader();
+async function* chunksUntil(signal: AbortSignal, stream: Stream): AsyncGenerator<Uint8Array> {
+  const stop = onAbort(signal, () => stream.close());
   try {
-    for (let part = await reader.read(); !part.done; part = await reader.read()) yield part.value;
+    yield* stream.chunks;
   } finally {
-    reader.cancel().catch(() => undefined);
+    stop();
   }
 }

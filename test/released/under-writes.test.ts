@@ -2,7 +2,6 @@
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
-import { createClient, type Client } from "../../lib/client/sdk/client.ts";
 import { featuresOf } from "../../lib/storage/folder.ts";
 import { compared, someOf } from "../support/explained.ts";
 import { freePort, freePorts } from "../support/ports.ts";
@@ -12,6 +11,7 @@ import { certificatesFor, clusterKeyFile } from "../support/secrets.ts";
 import { createStar } from "../support/star.ts";
 import { waitFor } from "../support/wait.ts";
 import { NEWEST, releasedProgram } from "./releases.ts";
+import { createClient, type Client } from "../support/patience.ts";
 
 interface Setup {
   /** With today's program, and not started. */

@@ -129,7 +129,7 @@ async function reasonAt(t: ExecutionContext, url: string, certificates: Certific
   return new Promise((resolve) => {
     transport.attach({
       receive: (_from, message: Message) => resolve(message.kind),
-      unreachable: (_to, why) => resolve(why),
+      unreachable: (_to, { why }) => resolve(why),
       sendToBasePeer: () => resolve("it speaks the base protocol"),
     });
     transport.send(url, ping);

@@ -1,11 +1,11 @@
 /** A node as a `concord serve` process, for tests of signals, exit codes and crashes. The teardown kills it. */
 import { spawn, type ChildProcess } from "node:child_process";
-import type { Client, NodeReport } from "../../lib/client/sdk/client.ts";
+import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import type { Machine } from "../torture/site.ts";
 import { MAIN, ROOT } from "./launch.ts";
-import { createClient } from "./patience.ts";
 import type { Teardown } from "./teardown.ts";
 import { waitFor } from "./wait.ts";
+import { createClient, type Client } from "./patience.ts";
 
 const LINES_KEPT = 200;
 

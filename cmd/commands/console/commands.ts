@@ -4,6 +4,7 @@ import { suggest } from "../../../lib/runtime/suggest.ts";
 import { definitions } from "../../cli/help.ts";
 import { printable } from "../../cli/terminal.ts";
 import { jsonSyntaxError } from "../../cli/values.ts";
+import { ClientError } from "../../../lib/client/sdk/error.ts";
 
 /** One write that a key holds. */
 export interface Version {
@@ -110,7 +111,7 @@ export async function execute(backend: ConsoleStore, line: string): Promise<Answ
   try {
     return await command.run(backend, key, value);
   } catch (error) {
-    if (!(error instanceof ConcordError)) throw error;
+    if (!(error instanceof ConcordError || error instanceof ClientError)) throw error;
     return { text: `Error: ${printable(error.message)}` };
   }
 }

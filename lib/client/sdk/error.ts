@@ -44,6 +44,7 @@ export type ClientErrorCode =
 
 export interface ClientErrorDetails {
   readonly status?: number | undefined;
+  readonly detail?: string | undefined;
   readonly hint?: string | undefined;
   readonly field?: string | undefined;
   readonly node?: string | undefined;
@@ -57,6 +58,8 @@ export class ClientError extends Error {
   readonly code: ClientErrorCode;
   /** The HTTP status. Undefined if there was no response. */
   readonly status: number | undefined;
+  /** The node's own words, if it has refused the request. Otherwise the message. */
+  readonly detail: string;
   /** A suggestion for fixing the problem. */
   readonly hint: string | undefined;
   /** The parameter, header or body field that caused the error. */
@@ -73,6 +76,7 @@ export class ClientError extends Error {
     this.name = "ClientError";
     this.code = code;
     this.status = details.status;
+    this.detail = details.detail ?? message;
     this.hint = details.hint;
     this.field = details.field;
     this.node = details.node;
@@ -113,6 +117,7 @@ export function parseErrorResponse(node: string, status: number, text: string, t
   return new ClientError(code, `${node} refused: ${message}${advice}`, {
     status,
     node,
+    detail: message + advice,
     hint: asString(hint),
     field: asString(field),
     token,

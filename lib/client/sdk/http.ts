@@ -1,5 +1,5 @@
 /**
- * A minimal `fetch` built on node:http, for the command line: loading the built-in `fetch` takes longer than a typical command. It also
+ * A minimal `fetch` built on node:http, for the command line: loading undici, or the built-in `fetch`, takes longer than a typical command. It also
  * supports a custom CA and gives readable connection errors.
  *
  * It uses an idle timeout instead of a deadline, because a large value can take long on a slow link.
@@ -103,6 +103,16 @@ function idleTimeoutError(origin: string, ms: number): ClientError {
   return new ClientError("timeout", message, { node: origin, mayBeStored: true });
 }
 
+/** The system's code for a request that no node has answered, such as ECONNRESET. Undefined for any other failure. */
+export function connectionCodeOf({ code, status, cause }: ClientError): string | undefined {
+  if (code === "timeout" && status === undefined) return "ETIMEDOUT";
+  return cause instanceof ConnectionError ? cause.code : undefined;
+}
+
+class ConnectionError extends Error {
+  code = "";
+}
+
 /** Makes the message readable, and keeps the properties that exchange.ts uses to detect that nothing was sent. */
 function toReadableError(
   error: Error & { readonly code?: string; readonly syscall?: string; readonly errors?: readonly unknown[] },
@@ -115,7 +125,7 @@ function toReadableError(
   const isTlsError = tlsReason !== undefined || code.startsWith("ERR_SSL_");
   if (isTlsError && hadHandshake) return new TypeError("the connection broke after its TLS handshake");
   const syscall = tlsReason === undefined ? error.syscall : "connect";
-  return Object.assign(new Error(tlsReason ?? REASONS[code] ?? (error.message || code)), { code, syscall, errors });
+  return Object.assign(new ConnectionError(tlsReason ?? REASONS[code] ?? (error.message || code)), { code, syscall, errors });
 }
 
 const REASONS: Readonly<Record<string, string>> = {

@@ -172,8 +172,8 @@ export function withOutcome(error: ClientError, mayBeStored: boolean): ClientErr
   return new ClientError(error.code, error.message, { ...detailsOf(error), mayBeStored });
 }
 
-function detailsOf({ status, hint, field, node, token, cause }: ClientError): ClientErrorDetails {
-  return { status, hint, field, node, token, cause };
+function detailsOf({ status, detail, hint, field, node, token, cause }: ClientError): ClientErrorDetails {
+  return { status, detail, hint, field, node, token, cause };
 }
 
 function wasNotApplied(error: ClientError, { waitsForCopies = false }: Attempt): boolean {

@@ -1,6 +1,6 @@
 /** Keeps the JSON that an application has parsed and not changed exactly as it was written. */
 import { ClientError } from "./error.ts";
-import { propertiesIn, slicesOf } from "./json-text.ts";
+import { propertiesIn, slicesOf } from "../../core/json/json-slices.ts";
 
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 

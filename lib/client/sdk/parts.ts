@@ -7,7 +7,7 @@
  */
 import { createCalls, type PutWithHeaders } from "./calls.ts";
 import { ClientError } from "./error.ts";
-import { nameIn, slicesOf } from "./json-text.ts";
+import { nameIn, slicesOf } from "../../core/json/json-slices.ts";
 import { statusOf, type Nodes } from "./nodes.ts";
 import type { SessionMemory } from "./session.ts";
 import type { NodeState, PartCalls, PartOptions } from "./types.ts";

@@ -7,7 +7,7 @@
 import { areSameBytes, createCalls } from "./calls.ts";
 import { bytesOf, createConflictCalls, showingFirstValue } from "./conflicts.ts";
 import { ClientError } from "./error.ts";
-import { propertiesIn } from "./json-text.ts";
+import { propertiesIn } from "../../core/json/json-slices.ts";
 import type { KeyType } from "./member-types.ts";
 import type { Nodes } from "./nodes.ts";
 import { withOriginalParts } from "./original-parts.ts";

@@ -4,7 +4,7 @@
  */
 import { textOfType } from "../../core/json/text.ts";
 import { ClientError } from "./error.ts";
-import { valuesAsTexts } from "./json-text.ts";
+import { valuesAsTexts } from "../../core/json/json-slices.ts";
 import type { KeyType } from "./member-types.ts";
 
 const JSON_TYPE = "application/json";

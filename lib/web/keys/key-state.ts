@@ -1,5 +1,5 @@
 /** Reads a key's state from the node (its value, siblings and history), and builds the requests that change it. */
-import { valuesAsTexts } from "../../client/sdk/json-text.ts";
+import { valuesAsTexts } from "../../core/json/json-slices.ts";
 import { looksBinary } from "../format.ts";
 import { jsonOf, textOf, withQuery, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 import type { KeyType } from "./key-types.ts";

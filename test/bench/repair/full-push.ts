@@ -81,7 +81,7 @@ async function pullAll({ store, persist }: TestStore, from: string, transport: H
     const answer = await new Promise<RepairAnswer>((resolve, reject) => {
       transport.attach({
         receive: (_from, message) => message.kind === "repair-answer" && resolve(message),
-        unreachable: (_to, why) => reject(new Error(why)),
+        unreachable: (_to, { why }) => reject(new Error(why)),
         sendToBasePeer: () => reject(new Error("the peer knows only the base protocol")),
       });
       transport.send(from, pull.request(exchange));

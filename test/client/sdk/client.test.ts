@@ -1,10 +1,9 @@
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
-import type { Client } from "../../../lib/client/sdk/client.ts";
-import { ConcordError } from "../../../lib/core/errors.ts";
 import { startTimedNode } from "../../support/nodes.ts";
-import { createClient } from "../../support/patience.ts";
+import { createClient, type Client } from "../../support/patience.ts";
+import { ClientError } from "../../../lib/client/sdk/error.ts";
 
 async function clientOfNode(t: ExecutionContext): Promise<Client> {
   const node = await startTimedNode(t, { log: { silent: true } });
@@ -26,8 +25,8 @@ async function clientOf(t: ExecutionContext, listener: RequestListener, timeoutM
   return client;
 }
 
-const failure = (code: string, message: RegExp): { instanceOf: typeof ConcordError; code: string; message: RegExp } => ({
-  instanceOf: ConcordError,
+const failure = (code: string, message: RegExp): { instanceOf: typeof ClientError; code: string; message: RegExp } => ({
+  instanceOf: ClientError,
   code,
   message,
 });
@@ -39,10 +38,7 @@ test("values are available parsed and as exact JSON text", async (t) => {
   t.deepEqual(await client.get("k"), { a: [1, null, "é\u{1f600}"] });
   await client.putText("n", "9007199254740993");
   t.is((await client.read("n"))?.text, "9007199254740993");
-  await client.put("", 1).then(
-    () => t.fail(),
-    (error: ConcordError) => t.is(error.code, "invalid"),
-  );
+  t.like(await t.throwsAsync(client.put("", 1)), { status: 400 });
   t.true(await client.delete("k"));
   t.false(await client.delete("k"));
   t.regex(await client.hash(), /^[0-9a-f]+$/);
@@ -71,14 +67,14 @@ test("entries streams all keys in order, across several chunks", async (t) => {
 
 test("a server that is not a node is distinguished from a missing key", async (t) => {
   const client = await clientOf(t, (_incoming, outgoing) => outgoing.writeHead(404).end("<h1>Not found</h1>"));
-  const notANode = failure("peer-failed", /^the server at http:\/\/127\.0\.0\.1:\d+ is not a Concord node/);
+  const notANode = failure("not-a-node", /^the server at http:\/\/127\.0\.0\.1:\d+ is not a Concord node/);
   await t.throwsAsync(client.get("k"), notANode);
   await t.throwsAsync(client.delete("k"), notANode);
   await t.throwsAsync(client.status(), notANode);
   await t.throwsAsync(client.entries()[Symbol.asyncIterator]().next(), notANode);
   const liar = await clientOf(t, (_incoming, outgoing) => outgoing.end("[]"));
   await t.throwsAsync(liar.get("k"), notANode);
-  await t.throwsAsync(liar.hash(), notANode);
+  await t.throwsAsync(liar.repair("peer"), notANode);
 });
 
 test("a proxy's error page is reported with its status, and not blamed on the node", async (t) => {
@@ -88,24 +84,15 @@ test("a proxy's error page is reported with its status, and not blamed on the no
   }
 });
 
-test("errors keep the node's message and have the right code", async (t) => {
-  let status = 400;
-  const client = await clientOf(t, (_incoming, outgoing) => outgoing.writeHead(status).end('{"error":"because"}'));
-  for (const [code, expected] of [
-    [400, "invalid"],
-    [413, "too-large"],
-    [414, "too-large"],
-    [503, "stopping"],
-    [500, "peer-failed"],
-  ] as const) {
-    status = code;
-    await t.throwsAsync(client.put("k", 1), failure(expected, /^http:\/\/127\.0\.0\.1:\d+ refused: because$/));
-  }
+test("an error has the node's status and its own words", async (t) => {
+  const client = await clientOf(t, (_incoming, outgoing) => outgoing.writeHead(413).end('{"error":"because"}'));
+  const error = await t.throwsAsync(client.put("k", 1), failure("refused", /^http:\/\/127\.0\.0\.1:\d+ refused: because$/));
+  t.like(error, { status: 413, detail: "because" });
 });
 
 test("the idle timeout applies before and during a response", async (t) => {
   const silent = await clientOf(t, () => undefined, 100);
-  await t.throwsAsync(silent.get("k"), failure("peer-failed", /^no node answers at .* \(no response within 0\.1 s\)$/));
+  await t.throwsAsync(silent.get("k"), failure("timeout", /^no node answers at .* \(no response within 0\.1 s\)$/));
   // Long enough for the first chunk to arrive on a busy machine.
   const halting = await clientOf(t, (_incoming, outgoing) => void outgoing.write('[{"key":"a","value":1},{"key"'), 2_000);
   const keys: string[] = [];
@@ -113,7 +100,7 @@ test("the idle timeout applies before and during a response", async (t) => {
     async () => {
       for await (const { key } of halting.entries()) keys.push(key);
     },
-    failure("peer-failed", /no response within/),
+    failure("timeout", /no response within/),
   );
   t.deepEqual(keys, ["a"]);
 });
@@ -132,7 +119,7 @@ test("after a keep-alive connection is closed, a read is retried but a write is 
   t.is(await client.get("k"), 1);
   t.is(await client.get("k"), 1);
   t.is(requests, 3);
-  await t.throwsAsync(client.put("k", 2), failure("peer-failed", /connection reset|socket hang up/));
+  await t.throwsAsync(client.put("k", 2), failure("unreachable", /connection reset|socket hang up/));
   t.is(requests, 4);
 });
 
@@ -144,7 +131,7 @@ test("a read survives the closing of its connection and of its first retry, as w
   });
   t.is(await client.get("k"), 1);
   toClose = 4;
-  await t.throwsAsync(client.get("k"), failure("peer-failed", /connection reset|socket hang up/));
+  await t.throwsAsync(client.get("k"), failure("unreachable", /connection reset|socket hang up/));
   t.is(toClose, 1);
 });
 

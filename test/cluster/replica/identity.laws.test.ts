@@ -100,7 +100,7 @@ test("a node with --peers reports after 30 seconds that none has answered, once,
   await site.run(25);
   t.deepEqual(attentionOf(first), []);
   await site.run(25);
-  t.regex(attentionOf(first).join(), /has not reached any peer.* b \(nobody listens there\)/);
+  t.regex(JSON.stringify(attentionOf(first)), /has not reached any peer.* b \(nobody listens there\)/);
   t.is(first.events.filter(({ kind }) => kind === "alone").length, 1);
   await site.startAnew("b", { peers: ["a"] });
   await site.run(2);

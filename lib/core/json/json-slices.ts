@@ -1,6 +1,6 @@
 /**
  * Slices JSON text without parsing it. JavaScript turns 1.0 into 1 and rounds large numbers, so code that prints a value or edits one part
- * of it must work on the original text.
+ * of it must work on the original text. The client library and the page share this file, so it imports nothing.
  */
 
 /** Splits valid JSON into its array elements, or into its `"name": value` properties. */
@@ -98,7 +98,7 @@ function endOfPart(json: string, from: number): number {
 }
 
 /** Returns the index after the closing quote of the string that starts at `from`. */
-function endOfString(json: string, from: number): number {
+export function endOfString(json: string, from: number): number {
   for (let at = from + 1; ; at++) {
     at = json.indexOf('"', at);
     if (at < 0) return json.length;

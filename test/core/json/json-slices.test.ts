@@ -1,7 +1,7 @@
 /** Slicing JSON text, and passing values as text, must preserve every value exactly. */
 import test from "ava";
 import * as fc from "fast-check";
-import { elementsIn, nameIn, slicesOf, valuesAsTexts } from "../../../lib/client/sdk/json-text.ts";
+import { elementsIn, nameIn, slicesOf, valuesAsTexts } from "../../../lib/core/json/json-slices.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { holds } from "../../support/property.ts";
