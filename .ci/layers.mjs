@@ -69,6 +69,7 @@ const layers = {
     from: [
       "lib/net/auth/tls-reason.ts",
       "lib/net/auth/proxy-reason.ts",
+      "lib/core/bounded-map.ts",
       "lib/core/data/binary-keys.ts",
       "lib/core/json/json.ts",
       "lib/core/json/json-slices.ts",
@@ -94,6 +95,7 @@ const layers = {
   // Runs only in browsers, and uses only the node's HTTP API.
   web: {
     from: [
+      "lib/core/durations.ts",
       "lib/core/json/json-slices.ts",
       ...["error", "exchange", "signals", "watch"].map((name) => `lib/client/sdk/${name}.ts`),
       ...["voters", "status", "problems"].map((name) => `lib/core/interface/${name}.ts`),
@@ -127,7 +129,7 @@ const layers = {
       "lib/core/json/json-slices.ts",
       "lib/runtime/suggest.ts",
       "lib/runtime/text-file.ts",
-      ...["lib/core/secrets.ts", "lib/core/data/layout.ts"],
+      ...["lib/core/durations.ts", "lib/core/secrets.ts", "lib/core/data/layout.ts"],
       // Backup files are read and written on the machine that runs the command.
       ...[
         "lib/storage/backup/backup-format.ts",

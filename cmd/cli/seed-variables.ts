@@ -8,6 +8,7 @@ import type { OtherValue, Sources } from "./command.ts";
 import { readVariable, type Environment } from "./environment.ts";
 import { usageFailure } from "./exit.ts";
 import { partitionsForVirtualNodes } from "./ring-settings.ts";
+import { parseDuration } from "../../lib/core/durations.ts";
 
 const PORT_WITH_NODE_ID = "8080";
 
@@ -120,13 +121,10 @@ function tlsFlags(env: Environment, isGiven: (flag: string) => boolean): Record<
   return { "tls-cert": cert, "tls-key": key, "tls-ca": ca ?? { variable: "TLS_CA_PATH", value: beside } };
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
-const DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|m|h)/g;
-
-/** Reads a positive duration as Go writes it: 5s, 500ms, 1m30s. */
+/** Reads a duration as Go writes it: 5s, 500ms, 1m30s. */
 function secondsIn(text: string): number | undefined {
-  const ms = [...text.matchAll(DURATION_PART)].reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit!]!, 0);
-  return ms > 0 && text.replace(DURATION_PART, "") === "" ? ms / 1_000 : undefined;
+  const ms = parseDuration(text);
+  return ms && ms / 1_000;
 }
 
 /** Other text is passed through, and the flag's own validation accepts or rejects it. */

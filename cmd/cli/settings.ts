@@ -4,6 +4,7 @@ import { isIP } from "node:net";
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
 import { parsePolicyRule, type PolicyRule } from "../../lib/core/policy/names.ts";
 import { EXIT, Failure, usageFailure } from "./exit.ts";
+import { parseDuration, DAY_MS } from "../../lib/core/durations.ts";
 
 const PORT_MAX = 65_535;
 /** One day. A larger value was probably meant as milliseconds. */
@@ -32,15 +33,13 @@ export function readSeconds(flag: string, text: string): number {
   throw usageFailure(`--${flag} must be a whole number of seconds from 1 to ${SECONDS_MAX}, ${advice}, not ${quoted(text)}`);
 }
 
-const UNITS_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
-const YEAR_MS = 366 * UNITS_MS.d;
+const YEAR_MS = 366 * DAY_MS;
 
 /** Parses a duration such as 90s, 30m, 12h or 1d and returns milliseconds. */
 export function readDuration(flag: string, text: string): number {
-  const [, digits = "", unit = ""] = /^([1-9][0-9]{0,8})([smhd])$/.exec(text) ?? [];
-  const ms = Number(digits) * (UNITS_MS[unit as keyof typeof UNITS_MS] ?? NaN);
-  if (ms <= YEAR_MS) return ms;
-  throw usageFailure(`--${flag} must be a duration of at most one year, such as 1d, 12h or 30m, not ${quoted(text)}`);
+  const ms = parseDuration(text) ?? NaN;
+  if (ms >= 1_000 && ms <= YEAR_MS) return Math.round(ms);
+  throw usageFailure(`--${flag} must be a duration from one second to one year, such as 1d, 12h or 30m, not ${quoted(text)}`);
 }
 
 /** Parses a size such as 4096, 64KiB or 2MiB. Rejects kB and MB, which are ambiguous. */

@@ -12,8 +12,8 @@ import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
 import { widthOf } from "../cli/help.ts";
 import { DRY_RUN_ARG, printPreview, printWarnings } from "../cli/preview.ts";
-import { durationText } from "./status.ts";
 import { createPaint, printable, table, wrap, type Output } from "../cli/terminal.ts";
+import { durationText } from "../../lib/core/durations.ts";
 
 interface MembersResponse {
   readonly cluster: { readonly name?: string; readonly id?: string };

@@ -10,6 +10,7 @@ import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
 import { createPaint, printable, table, type Output, type Paint } from "../cli/terminal.ts";
+import { durationText, offsetText } from "../../lib/core/durations.ts";
 
 type ReportedPeer = NodeReport["peers"][number];
 
@@ -299,14 +300,5 @@ function clockNamed([address, aheadMs]: [string, number]): readonly [string, num
 }
 
 function clockLine([whose, aheadMs]: readonly [string, number]): string {
-  const off = `${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
-  return `${whose} is ${off} the cluster time: synchronise all clocks, for example with chrony`;
-}
-
-/** Rounds to about two significant digits. --json has the exact value. */
-export function durationText(ms: number): string {
-  const seconds = Math.max(0, Math.round(ms / 1_000));
-  if (seconds < 120) return `${seconds} s`;
-  if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;
-  return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} d`;
+  return `${whose} is ${offsetText(aheadMs)} the cluster time: synchronise all clocks, for example with chrony`;
 }

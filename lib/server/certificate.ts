@@ -9,6 +9,7 @@ import { CERTIFICATE_USES, tryCertificate, type CertificateUse } from "../net/au
 import { invalid } from "../net/auth/secret-file.ts";
 import type { Log } from "../core/ports.ts";
 import { Reloadable } from "./reloadable.ts";
+import { DAY_MS } from "../core/durations.ts";
 
 /** Why a renewal is not loaded: its files cannot be read, or it fails in one use. */
 export const RENEWAL_FAULTS = ["files", ...CERTIFICATE_USES] as const;
@@ -37,8 +38,6 @@ export interface Certificate {
 }
 
 const REJECTED = "peers will reject this node's certificate";
-
-const DAY_MS = 86_400_000;
 
 /** A refused renewal is tried again this often: it may become valid, or the old certificate may expire. */
 const CHECK_EVERY_MS = 60_000;

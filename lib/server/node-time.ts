@@ -11,6 +11,7 @@ import { decodeSavedTime, encodeSavedTime } from "../core/time/time-report.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import { readBoot } from "../runtime/boot.ts";
 import { writeStateFile } from "./state-file.ts";
+import { durationText, offsetText } from "../core/durations.ts";
 
 /**
  * Stored in the data folder. If it is missing, or the machine has rebooted, the node starts from the machine's clock and then follows its
@@ -86,10 +87,10 @@ export function createClockLines(
     if (isOff && Math.abs(aheadMs - reportedMs) > Math.max(CLOCK_OFF_MS, REPORT_AGAIN_SHARE * Math.abs(reportedMs))) {
       reportedMs = aheadMs;
       if (time.isClockInMajority) {
-        log.write("info", `the cluster time is ${offText(-aheadMs)} the machines' clocks; concord doctor says how it follows them`);
+        log.write("info", `the cluster time is ${offsetText(-aheadMs)} the machines' clocks; concord doctor says how it follows them`);
       } else {
         const whose = time.isGuessed ? "the cluster time, which is a guess" : "the cluster time";
-        log.write("warn", `this machine's clock is ${offText(aheadMs)} ${whose}: synchronise all clocks, for example with chrony`);
+        log.write("warn", `this machine's clock is ${offsetText(aheadMs)} ${whose}: synchronise all clocks, for example with chrony`);
       }
     } else if (!isOff && reportedMs !== 0) {
       reportedMs = 0;
@@ -99,23 +100,11 @@ export function createClockLines(
 }
 
 function stepText(steppedMs: number, isGuessed: boolean): string {
-  const span = spanText(steppedMs);
+  const span = durationText(Math.abs(steppedMs));
   const forward = steppedMs > SHIFTING_STEP_MS ? "since its start keep their length" : `before end ${span} early`;
   const [step, effect] = steppedMs > 0 ? ["forward", forward] : ["back", `before end ${span} late`];
   const how = isGuessed ? "guessed again" : "corrected";
   return `this node's cluster time has been ${how}, ${span} ${step}: TTLs that it has set ${effect}`;
-}
-
-/** Formats an offset, such as "59 min behind". */
-function offText(aheadMs: number): string {
-  return `${spanText(aheadMs)} ${aheadMs > 0 ? "ahead of" : "behind"}`;
-}
-
-export function spanText(ms: number): string {
-  const seconds = Math.abs(ms) / 1_000;
-  if (seconds < 120) return `${seconds.toFixed(1)} s`;
-  if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;
-  return seconds < 172_800 ? `${(seconds / 3_600).toFixed(1)} h` : `${Math.round(seconds / 86_400)} days`;
 }
 
 function readSavedTime(path: string): ReturnType<typeof decodeSavedTime> {

@@ -1,18 +1,4 @@
-/** Formats durations, sizes and text for display. */
-const UNITS = [
-  ["s", 1_000],
-  ["min", 60_000],
-  ["h", 3_600_000],
-  ["d", 86_400_000],
-] as const;
-
-/** "41 ms", "14 s", "9 min", "3 h", "12 d". Uses the largest unit that gives at least 2. */
-export function duration(ms: number): string {
-  if (ms < 1_000) return `${Math.max(0, Math.round(ms))} ms`;
-  const fitting = UNITS.filter(([, length]) => ms >= 2 * length);
-  const [unit, length] = fitting.at(-1) ?? UNITS[0];
-  return `${Math.floor(ms / length)} ${unit}`;
-}
+/** Formats counts, sizes and text for display. */
 
 export function count(number: number): string {
   return number.toLocaleString("en");

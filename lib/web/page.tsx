@@ -9,8 +9,8 @@ import { fingerprintsOf } from "./fingerprint.ts";
 import { RunView } from "./run/run-view.tsx";
 import { SeeView, type SeeViewProps } from "./see/see-view.tsx";
 import type { ClusterSnapshot } from "./see/cluster.ts";
-import { duration } from "./format.ts";
 import { mayDiscard } from "./unsaved.tsx";
+import { fineDurationText } from "../core/durations.ts";
 
 const VIEWS = [
   ["see", "See"],
@@ -181,7 +181,8 @@ function OfflineBanner({ status: { error, updatedMs } }: { readonly status: Poll
   return (
     <div class={error === undefined ? "" : "away"}>
       <strong role="status">{error !== undefined && "The node is not responding."}</strong>
-      {error !== undefined && (updatedMs === 0 ? ` ${error.message}` : ` Last updated ${duration(nowMs - updatedMs)} ago. Retrying.`)}
+      {error !== undefined &&
+        (updatedMs === 0 ? ` ${error.message}` : ` Last updated ${fineDurationText(nowMs - updatedMs)} ago. Retrying.`)}
     </div>
   );
 }

@@ -63,8 +63,8 @@ async function expectFindings(t: ExecutionContext, { url }: TestNode, expected: 
     const run = await runCommand(doctor, [`--node=${url}`, "--json"]);
     if (run.stdout === "") throw new Error(`doctor gave no report: ${JSON.stringify(run)}`);
     const report = JSON.parse(run.stdout) as { looks: Finding[]; nodes: Row[] };
-    // This machine's disk may really be nearly full.
-    found = report.looks.map(({ what }) => what.replace(/ since .*/, "")).filter((what) => !what.endsWith("nearly full"));
+    // This machine's disk may really be nearly full, and its etcd old.
+    found = report.looks.map(({ what }) => what.replace(/ since .*/, "")).filter((what) => !/nearly full$|stale read$/.test(what));
     rows = report.nodes;
     texts = report.looks.map(({ text }) => text).join("\n");
     return isDeepStrictEqual(found, expected);

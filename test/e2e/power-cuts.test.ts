@@ -216,7 +216,7 @@ test.serial("beside a dead peer, doctor says how far removal lags and whom to fo
     await cutPower([node], 14 * HOUR_MS, [0]);
     await leap(11 * MINUTE_MS);
   }
-  const { code } = await untilDoctorSays(node, /removal of expired values lags by 28\.\d h, .* run: concord forget node2/);
+  const { code } = await untilDoctorSays(node, /removal of expired values lags by 2[89] h, .* run: concord forget node2/);
   t.is(code, 1);
   t.regex((await send(node.url, "GET", "/metrics")).text, /^concord_removal_lag_seconds 10\d{4}\b/m);
   t.is((await report(forget, node, "node2")).code, 0);

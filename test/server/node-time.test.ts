@@ -36,8 +36,8 @@ test("a wrong clock is logged once, again when it is much further off, and when 
   t.is(linesAt(900), "");
   t.regex(linesAt(HOUR_MS), /^warn: this machine's clock is 60 min ahead of the cluster time: .*chrony$/);
   t.is(linesAt(HOUR_MS + 60_000), "");
-  t.regex(linesAt(3 * HOUR_MS), /3\.0 h ahead of/);
-  t.regex(linesAt(-5_000), /5\.0 s behind the cluster time/);
+  t.regex(linesAt(3 * HOUR_MS), /3 h ahead of/);
+  t.regex(linesAt(-5_000), /5 s behind the cluster time/);
   t.regex(linesAt(3), /^info: .*agree again$/);
   t.is(linesAt(3), "");
   t.regex(linesAt(HOUR_MS, true), /^info: the cluster time is 60 min behind the machines' clocks/);

@@ -1,7 +1,7 @@
 /** Standard error of a long command: messages, and on a terminal a progress line that is overwritten in place. */
 import type { NodeReport } from "../../../lib/client/sdk/client.ts";
 import { printable, type Output } from "../../cli/terminal.ts";
-import { durationText } from "../status.ts";
+import { durationText } from "../../../lib/core/durations.ts";
 
 const REDRAW_MS = 200;
 

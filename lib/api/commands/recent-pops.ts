@@ -1,4 +1,5 @@
 /** The lists and sorted sets that clients have lately popped from on this node. Doctor compares them between nodes. */
+import { BoundedMap } from "../../core/bounded-map.ts";
 
 export interface PoppedKey {
   readonly key: string;
@@ -11,7 +12,7 @@ const KEYS_MAX = 64;
 const IDLE_MS = 600_000;
 
 export class RecentPops {
-  readonly #spans = new Map<string, { fromMs: number; untilMs: number }>();
+  readonly #spans = new BoundedMap<string, { fromMs: number; untilMs: number }>(KEYS_MAX);
   readonly #nowMs: () => number;
 
   constructor(nowMs: () => number) {
@@ -23,10 +24,7 @@ export class RecentPops {
     const nowMs = this.#nowMs();
     const span = this.#spans.get(key);
     const fromMs = span !== undefined && nowMs - span.untilMs < IDLE_MS ? span.fromMs : nowMs;
-    // A Map keeps the order of insertion, so its first key is the one that has been idle longest.
-    this.#spans.delete(key);
-    this.#spans.set(key, { fromMs, untilMs: nowMs });
-    if (this.#spans.size > KEYS_MAX) this.#spans.delete(this.#spans.keys().next().value!);
+    this.#spans.renew(key, { fromMs, untilMs: nowMs });
   }
 
   list(): PoppedKey[] {

@@ -5,6 +5,7 @@
  */
 import type { Log } from "../../core/ports.ts";
 import { CommandError, type Reply } from "./reply.ts";
+import { HOUR_MS } from "../../core/durations.ts";
 
 /** Redis's commands and subcommands that a node does not know. Other unknown names are mistakes, which Redis refuses too. */
 const LACKED =
@@ -72,7 +73,6 @@ export interface LimitRefusals {
 }
 
 const LOG_EVERY_MS = 60_000;
-const HOUR_MS = 3_600_000;
 
 /** A script can return an error of any length. */
 const EXAMINED_CHARS = 400;

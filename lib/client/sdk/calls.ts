@@ -27,6 +27,7 @@ import type {
 } from "./types.ts";
 import { encodeKey, needsKeyInBody, jsonOf, queryOf } from "./value.ts";
 import { createWatch } from "./watch.ts";
+import { BoundedMap } from "../../core/bounded-map.ts";
 
 type Headers = Record<string, string>;
 
@@ -258,7 +259,7 @@ const UNCONFIRMED_MAX = 100;
 const BODY_MAX = 65_536;
 
 function createUnconfirmed(): Unconfirmed {
-  const pending = new Map<string, { readonly request: NodeRequest; readonly token: string }>();
+  const pending = new BoundedMap<string, { readonly request: NodeRequest; readonly token: string }>(UNCONFIRMED_MAX);
   return {
     async confirm(key, request, send) {
       const earlier = pending.get(key);
@@ -269,9 +270,7 @@ function createUnconfirmed(): Unconfirmed {
         return result;
       } catch (error) {
         if (error instanceof ClientError && error.token !== undefined && (request.body?.length ?? 0) <= BODY_MAX) {
-          pending.delete(key);
-          pending.set(key, { request, token: error.token });
-          if (pending.size > UNCONFIRMED_MAX) pending.delete([...pending.keys()][0]!);
+          pending.renew(key, { request, token: error.token });
         }
         throw error;
       }

@@ -1,4 +1,5 @@
 /** The nodes that this node has recently refused because of cluster identity. Their data messages are dropped, and the status reports them. */
+import { BoundedMap } from "../../core/bounded-map.ts";
 
 export interface RefusedNode {
   /** The refused node's lasting id. */
@@ -23,7 +24,7 @@ const ENTRIES_MAX = 64;
 export class RefusedNodes {
   readonly #keepMs: number;
   /** By instance, because a copied folder has the id of a member. */
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new BoundedMap<string, Entry>(ENTRIES_MAX);
 
   /** `keepMs`: how long a refusal is remembered after the last meeting. */
   constructor(keepMs: number) {
@@ -50,7 +51,6 @@ export class RefusedNodes {
     const known = this.#entries.get(instance);
     const times = rejection.isForeign ? 1 + (known?.times ?? 0) : 0;
     this.#entries.set(instance, { ...rejection, peer: known?.peer ?? rejection.peer, times, lastMs: monotonicMs });
-    if (this.#entries.size > ENTRIES_MAX) this.#entries.delete(this.#entries.keys().next().value!);
     return times === REPORT_FROM;
   }
 

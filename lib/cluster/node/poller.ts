@@ -1,6 +1,7 @@
 /** The side of a reverse poll (reverse-poll.ts) that cannot connect: it sends its messages as the responses to its peer's polls. */
 import { rowOf, type Message, type Ping } from "../../core/wire/message.ts";
 import { forSlowLinks } from "../../core/wire/slow-links.ts";
+import { BoundedMap } from "../../core/bounded-map.ts";
 
 /** Called once, with the message for the poller, or with undefined if there is none. */
 export type Answer = (message: Message | undefined) => void;
@@ -36,7 +37,7 @@ export class Poller {
   #waiting: Answer[] = [];
   #queue: QueuedMessage[] = [];
   /** When each message that has no reply yet was first sent, by its exchange number, oldest first. */
-  readonly #unanswered = new Map<number, number>();
+  readonly #unanswered = new BoundedMap<number, number>(MESSAGES_MAX);
   #lastPing = 0;
   /** When the last unanswered ping was sent. */
   #pingedMs = -Infinity;
@@ -80,7 +81,6 @@ export class Poller {
       this.#pingedMs = nowMs;
     }
     if (!this.#unanswered.has(message.exchange)) this.#unanswered.set(message.exchange, nowMs);
-    if (this.#unanswered.size > MESSAGES_MAX) this.#unanswered.delete(this.#unanswered.keys().next().value!);
     // The newest poll has the connection that is most likely to work.
     const answer = this.#waiting.pop();
     if (answer !== undefined) {

@@ -25,6 +25,7 @@ import { WAIT_MS, type Transport } from "../../core/wire/transport.ts";
 import type { Replica } from "../replica/replica.ts";
 import { Poller, type Answer } from "./poller.ts";
 import { type PeerProblem, NOT_POLLING } from "../../core/interface/problems.ts";
+import { BoundedMap } from "../../core/bounded-map.ts";
 
 /** The part of the node that this file uses. */
 export interface PollingNode {
@@ -95,14 +96,14 @@ interface PolledPeer {
 
 export class ReversePolling implements Transport {
   readonly #deps: ReversePollingDeps;
-  readonly #pollers = new Map<string, Poller>();
-  readonly #polled = new Map<string, PolledPeer>();
+  readonly #pollers = new BoundedMap<string, Poller>(PEERS_MAX);
+  readonly #polled = new BoundedMap<string, PolledPeer>(PEERS_MAX);
   /** For each peer, the number of pongs since its last ping. */
-  readonly #pongs = new Map<string, number>();
+  readonly #pongs = new BoundedMap<string, number>(PEERS_MAX);
   /** Peers that ping this node while it considers them down: the number of consecutive pings, and the time of the last. */
-  readonly #pingsWhileDown = new Map<string, { readonly times: number; readonly atMs: number }>();
+  readonly #pingsWhileDown = new BoundedMap<string, { readonly times: number; readonly atMs: number }>(PEERS_MAX);
   /** The last ping for each peer. */
-  readonly #pings = new Map<string, Ping>();
+  readonly #pings = new BoundedMap<string, Ping>(PEERS_MAX);
   #isClosed = false;
 
   constructor(deps: ReversePollingDeps) {
@@ -112,7 +113,7 @@ export class ReversePolling implements Transport {
   /** Sends a message, through the peer's poll if it has one. Pings are also sent directly, in case the peer has become reachable. */
   send(to: string, message: Message): void {
     const poller = this.#pollerAt(to);
-    if (message.kind === "ping") setBounded(this.#pings, to, message);
+    if (message.kind === "ping") this.#pings.set(to, message);
     poller?.send(message, this.#nowMs);
     if (!isPolledRoute(to) && (poller === undefined || message.kind === "ping")) this.#deps.transport.send(to, message);
     else if (poller === undefined) this.#deps.node.unreachable(to, NOT_POLLING);
@@ -142,9 +143,9 @@ export class ReversePolling implements Transport {
   /** Handles a direct request from a peer. */
   request(from: string, message: Message, reply: (message: Message | undefined) => void): void {
     if (message.kind === "ping") {
-      setBounded(this.#pongs, message.instance, 0);
+      this.#pongs.set(message.instance, 0);
       const isUp = this.#deps.membership.find(from)?.isUp === true;
-      setBounded(this.#pingsWhileDown, from, { times: isUp ? 0 : 1 + (this.#pingsWhileDown.get(from)?.times ?? 0), atMs: this.#nowMs });
+      this.#pingsWhileDown.set(from, { times: isUp ? 0 : 1 + (this.#pingsWhileDown.get(from)?.times ?? 0), atMs: this.#nowMs });
     }
     this.#deps.node.receive(from, message, reply);
   }
@@ -163,7 +164,7 @@ export class ReversePolling implements Transport {
       node.receive(from, ping, answer);
       return () => undefined;
     }
-    if (poller === undefined) setBounded(this.#pollers, from, (poller = this.#newPoller(from)));
+    if (poller === undefined) this.#pollers.set(from, (poller = this.#newPoller(from)));
     poller.onPoll(ping, answer, this.#nowMs);
     // This makes the node ping the peer in return.
     if (!isUp) node.receive(from, ping);
@@ -263,14 +264,14 @@ export class ReversePolling implements Transport {
   #onPong(peer: string, instance: string): void {
     const isSilent = (): boolean => (this.#pongs.get(instance) ?? PONGS_MAX) >= PONGS_MAX;
     if (isSilent()) this.#deps.later(GRACE_MS, () => isSilent() && this.#poll(peer));
-    else setBounded(this.#pongs, instance, this.#pongs.get(instance)! + 1);
+    else this.#pongs.set(instance, this.#pongs.get(instance)! + 1);
   }
 
   #poll(peer: string): void {
     const ping = this.#pings.get(peer);
     const polled = this.#polled.get(peer) ?? { open: 0, answeredMs: this.#nowMs };
     if (ping === undefined || this.#isClosed || this.#deps.neverPolls === true || polled.open >= OPEN_MAX) return;
-    setBounded(this.#polled, peer, polled);
+    this.#polled.set(peer, polled);
     polled.open++;
     const sentMs = this.#nowMs;
     const holdMs = this.#holdMs(polled);
@@ -293,7 +294,7 @@ export class ReversePolling implements Transport {
       if (received === "failed" || (received === undefined && this.#nowMs - sentMs < RETRY_MS)) return this.#retryPoll(peer, polled);
       polled.answeredMs = this.#nowMs;
       if (received?.kind === "pong") {
-        setBounded(this.#pongs, received.instance, 0);
+        this.#pongs.set(received.instance, 0);
         this.#polled.delete(peer);
         return undefined;
       }
@@ -321,16 +322,10 @@ export class ReversePolling implements Transport {
 
   /** Handles a polled message as if the peer had sent it directly. */
   #handlePolled(peer: string, received: Message): void {
-    if (received.kind === "ping") setBounded(this.#pongs, received.instance, 0);
+    if (received.kind === "ping") this.#pongs.set(received.instance, 0);
     const message = received.kind === "ping" ? { ...received, address: peer, isPolled: true } : received;
     this.#deps.node.receive(peer, message, (reply) => {
       if (reply !== undefined && !this.#isClosed) this.#deps.poll(peer, reply, false, () => undefined);
     });
   }
-}
-
-/** Evicts the oldest entry when the map is full. */
-function setBounded<T>(map: Map<string, T>, name: string, value: T): void {
-  map.set(name, value);
-  if (map.size > PEERS_MAX) map.delete(map.keys().next().value!);
 }

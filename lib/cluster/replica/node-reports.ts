@@ -7,6 +7,7 @@ import type { NodeReport } from "../../core/wire/extras.ts";
 import type { Ping } from "../../core/wire/message.ts";
 import type { Peer } from "../membership/peer.ts";
 import { withPingExtras } from "./ping-extras.ts";
+import { BoundedMap } from "../../core/bounded-map.ts";
 
 /** Bounds the reports of nodes that have pinged this one without becoming members. */
 const RECEIVED_MAX = 1_024;
@@ -14,7 +15,7 @@ const RECEIVED_MAX = 1_024;
 export class NodeReports {
   #own: NodeReport | undefined;
   /** By node id, least recently received first. */
-  readonly #received = new Map<string, NodeReport & { readonly instance: string }>();
+  readonly #received = new BoundedMap<string, NodeReport & { readonly instance: string }>(RECEIVED_MAX);
   /** The process and the report version of the last extra ping to each member. */
   readonly #announced = new WeakMap<Peer, string>();
 
@@ -35,7 +36,6 @@ export class NodeReports {
     if (known?.instance === instance && known.version > (report?.version ?? 0)) return;
     this.#received.delete(id);
     if (report !== undefined) this.#received.set(id, { ...report, instance });
-    if (this.#received.size > RECEIVED_MAX) this.#received.delete(this.#received.keys().next().value!);
   }
 
   /** The members to ping now, so that a changed report does not wait for the next round. */

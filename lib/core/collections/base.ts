@@ -28,21 +28,19 @@ import {
 } from "./source.ts";
 import type { StoredMembers } from "./stored-members.ts";
 import type { WholeType } from "./whole.ts";
+import { BoundedMap } from "../bounded-map.ts";
 
 /** Keeps the most recent results. */
 class Recent<T> {
-  readonly #values = new Map<string, T>();
-  readonly #max: number;
+  readonly #values: BoundedMap<string, T>;
 
   constructor(max: number) {
-    this.#max = max;
+    this.#values = new BoundedMap(max);
   }
 
   get(key: string, compute: () => T): T {
     const value = this.#values.get(key) ?? compute();
-    this.#values.delete(key);
-    this.#values.set(key, value);
-    if (this.#values.size > this.#max) this.#values.delete(this.#values.keys().next().value!);
+    this.#values.renew(key, value);
     return value;
   }
 }

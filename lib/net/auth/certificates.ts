@@ -22,6 +22,7 @@ import {
   X509CertificateGenerator,
 } from "@peculiar/x509";
 import { invalid } from "./secret-file.ts";
+import { DAY_MS } from "../../core/durations.ts";
 
 /** PEM. */
 export interface CertificateTexts {
@@ -36,8 +37,6 @@ export interface Validity {
 
 const KEY_ALGORITHM = { name: "ECDSA", namedCurve: "P-256" } as const;
 const SIGNING = { name: "ECDSA", hash: "SHA-256" } as const;
-
-const DAY_MS = 86_400_000;
 
 export function validFor(days: number, nowMs: number): Validity {
   return { fromMs: nowMs - DAY_MS, untilMs: nowMs + days * DAY_MS };

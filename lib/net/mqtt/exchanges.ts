@@ -10,6 +10,7 @@ import { digestOf } from "../auth/signature.ts";
 import { Verifier, type Seal } from "../auth/verifier.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { piecesOf, Reassembler, type Head } from "./pieces.ts";
+import { BoundedMap } from "../../core/bounded-map.ts";
 
 export interface ExchangesDeps {
   /** Publishes to the inbox of the node with this instance id. */
@@ -52,7 +53,7 @@ const ROUTE = { method: "POST", path: "/peer" } as const;
 export class Exchanges {
   readonly #deps: ExchangesDeps;
   readonly #pending = new Map<number, PendingRequest>();
-  readonly #sessions = new Map<string, SigningSession>();
+  readonly #sessions = new BoundedMap<string, SigningSession>(SESSIONS_MAX);
   readonly #verifier: Verifier | undefined;
   readonly #reassembler = new Reassembler();
   /** Starts at a random value, so that a response from before a restart cannot match a new request. */
@@ -101,7 +102,6 @@ export class Exchanges {
     if (session === undefined) {
       session = new SigningSession(keys);
       this.#sessions.set(instance, session);
-      if (this.#sessions.size > SESSIONS_MAX) this.#sessions.delete(this.#sessions.keys().next().value!);
     }
     return session;
   }

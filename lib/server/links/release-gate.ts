@@ -8,6 +8,7 @@ import { rowOf, type Message, type Ping } from "../../core/wire/message.ts";
 import { UnstatedLevels } from "../../core/wire/release-13.ts";
 import type { HttpTransport } from "../../net/transport/http.ts";
 import type { Attention } from "../../core/interface/problems.ts";
+import { BoundedMap } from "../../core/bounded-map.ts";
 
 /** A refusal is reported for this long after the node's last ping. */
 const REPORT_MS = 120_000;
@@ -26,7 +27,7 @@ export class ReleaseGate {
   readonly #log: Log;
   readonly #unstated: UnstatedLevels;
   /** By the node's name. */
-  readonly #refusals = new Map<string, Refusal>();
+  readonly #refusals = new BoundedMap<string, Refusal>(REFUSALS_MAX);
 
   constructor(node: Node, http: Pick<HttpTransport, "request">, log: Log) {
     const { members } = node.replica;
@@ -91,7 +92,6 @@ export class ReleaseGate {
     const text = `This node exchanges no data with ${name}: ${why}.`;
     if (this.#refusals.get(name)?.instance !== instance) this.#log.write("warn", text);
     this.#refusals.set(name, { instance, text, atMs: performance.now() });
-    if (this.#refusals.size > REFUSALS_MAX) this.#refusals.delete(this.#refusals.keys().next().value!);
     return why;
   }
 }

@@ -2,6 +2,7 @@
 import { formatIncarnation } from "../../core/data/dot.ts";
 import type { Log } from "../../core/ports.ts";
 import { MEMBERS_MAX } from "../../core/wire/member-gossip.ts";
+import { BoundedMap } from "../../core/bounded-map.ts";
 
 export interface Denials {
   /** The total since startup. */
@@ -24,7 +25,7 @@ export function createDenials(nowMs: () => number = () => performance.now()): De
   let count = 0;
   let loggedCount = 0;
   let loggedMs = -Infinity;
-  const refusals = new Map<string, Refusal>();
+  const refusals = new BoundedMap<string, Refusal>(MEMBERS_MAX);
   return {
     get count() {
       return count;
@@ -33,7 +34,6 @@ export function createDenials(nowMs: () => number = () => performance.now()): De
     add(log, from, problem, sender = "") {
       count++;
       if (/^[0-9a-f]{16}$/.test(sender)) refusals.set(sender, { problem, atMs: nowMs() });
-      if (refusals.size > MEMBERS_MAX) refusals.delete(refusals.keys().next().value!);
       if (nowMs() - loggedMs < LOG_EVERY_MS) return;
       const others = count - loggedCount - 1;
       const before = others === 0 ? "" : ` (and ${others} more before it)`;

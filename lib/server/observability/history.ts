@@ -10,8 +10,9 @@ import { LATENCY_BOUNDS_S, type ClientRequests } from "../../net/listener/meter.
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
+import { BoundedMap } from "../../core/bounded-map.ts";
+import { HOUR_MS } from "../../core/durations.ts";
 
-const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
 /** The maximum number of spans per peer. Enough for a change every four seconds. */
 const SPANS_MAX = 1_000;
@@ -51,7 +52,7 @@ export interface History {
 /** `requests` returns the totals since startup. */
 export function createHistory(clock: Clock, requests: () => ClientRequests): History {
   const startedMs = clock.now().monotonicMs;
-  const spans = new Map<string, Span[]>();
+  const spans = new BoundedMap<string, Span[]>(PEERS_MAX);
   const repairs: (Cause & { readonly receipt: RepairReceipt; readonly endedMs: number })[] = [];
   /** The cause of each running repair, by peer. Recorded at the start, because a ping may mark the peer in sync before the repair ends. */
   const causes = new Map<string, Cause>();
@@ -68,7 +69,6 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
     // Drop the spans that ended more than an hour ago.
     while (all.length > SPANS_MAX || (all.length > 1 && all[1]!.fromMs < fromMs - HOUR_MS)) all.shift();
     spans.set(peer, all);
-    if (spans.size > PEERS_MAX) spans.delete(spans.keys().next().value!);
   };
   const causeOf = (peer: string): Cause => {
     const all = spans.get(peer) ?? [];

@@ -1,8 +1,7 @@
 /** Generates the faults of a plan: one to three of each chosen kind, with durations on both sides of the product's timeouts. */
 import type { DiskFate, FaultName, PlannedFault, PlannedOperation } from "../plan.ts";
 import type { Prng } from "../prng.ts";
-
-const HOUR_MS = 3_600_000;
+import { HOUR_MS } from "../../core/durations.ts";
 
 interface Scene {
   readonly prng: Prng;

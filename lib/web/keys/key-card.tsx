@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { withQuery, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 import { hrefOf, useNow } from "../hooks.tsx";
 import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
-import { duration, keyText, plural, size } from "../format.ts";
+import { keyText, plural, size } from "../format.ts";
 import { mayDiscard } from "../unsaved.tsx";
 import { Editor } from "./editor.tsx";
 import { hasPath, JSON_TYPE, pathOf, putOf, readKeyState, type KeyHead, type KeyRef, type KeyState, type Why } from "./key-state.ts";
@@ -15,6 +15,7 @@ import { MembersView } from "./members-view.tsx";
 import { SiblingsView, type SiblingsViewProps } from "./siblings-view.tsx";
 import { useKey, WHOLE_MEMBERS_MAX } from "./use-key.tsx";
 import { BitmapView, ValueView } from "./value-view.tsx";
+import { fineDurationText } from "../../core/durations.ts";
 
 export interface KeyCardProps {
   readonly client: ApiClient;
@@ -167,7 +168,7 @@ function Head({ of: { key, db }, head, held, why }: HeadProps) {
       {db !== 0 && <span class="tag">db {db}</span>}
       {head !== undefined && <span class="tag type">{head.type}</span>}
       {siblings > 1 && <span class="tag several">{siblings} values</span>}
-      {expiresAtMs !== undefined && <span class="tag">{duration(expiresAtMs - nowMs)} left</span>}
+      {expiresAtMs !== undefined && <span class="tag">{fineDurationText(expiresAtMs - nowMs)} left</span>}
       {head !== undefined && <span class="soft">{sizeText(head, held)}</span>}
       {siblings > 1 && why !== undefined && (
         <p class="soft because">

@@ -6,9 +6,10 @@
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { remPx, useNow } from "../hooks.tsx";
-import { count, duration, keyText } from "../format.ts";
+import { count, keyText } from "../format.ts";
 import type { KeyList } from "./key-list.ts";
 import type { Row } from "./rows.ts";
+import { fineDurationText } from "../../core/durations.ts";
 
 /** The row height. It must match style.css. */
 const ROW_REM = 2;
@@ -135,7 +136,7 @@ function TreeRow({ row, at, nowMs, isActive, isChosen, keys, onClick }: TreeRowP
       {isFolder && <span class="soft">{keys === undefined ? "" : count(keys)}</span>}
       {kind === "key" && (row.db ?? 0) !== 0 && <span class="tag">db {row.db}</span>}
       {kind === "key" && row.siblings > 1 && <span class="tag several">{row.siblings} values</span>}
-      {kind === "key" && row.expiresAtMs !== undefined && <span class="tag">{duration(row.expiresAtMs - nowMs)} left</span>}
+      {kind === "key" && row.expiresAtMs !== undefined && <span class="tag">{fineDurationText(row.expiresAtMs - nowMs)} left</span>}
       {kind === "key" && <span class={`tag type ${row.type === "string" ? "usual" : ""}`}>{row.type}</span>}
     </div>
   );

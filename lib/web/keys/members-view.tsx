@@ -1,7 +1,7 @@
 /** A collection as a table. Only one page is loaded at a time, so the size of the collection does not matter. */
 import { useEffect, useState } from "preact/hooks";
 import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
-import { count, duration, plural } from "../format.ts";
+import { count, plural } from "../format.ts";
 import { useNow, useRetries, useSettled } from "../hooks.tsx";
 import type { ApiClient, ApiFailure, ApiRequest } from "../request.ts";
 import { mayDiscard } from "../unsaved.tsx";
@@ -22,6 +22,7 @@ import {
   type MemberPage,
   type MemberQuery,
 } from "./members.ts";
+import { fineDurationText } from "../../core/durations.ts";
 
 export interface MembersViewProps {
   readonly client: ApiClient;
@@ -144,7 +145,7 @@ function Pages({ client, head, type, match, reverse, version, onEdit, onSend }: 
                 {type === "list" && <td class="index soft">{indexOf(at)}</td>}
                 <Cells type={type} member={member} />
                 <td class="figure">
-                  {member.expiresAtMs !== undefined && <span class="tag">{duration(member.expiresAtMs - nowMs)} left</span>}
+                  {member.expiresAtMs !== undefined && <span class="tag">{fineDurationText(member.expiresAtMs - nowMs)} left</span>}
                   {type !== "stream" && (
                     <button type="button" onClick={() => onEdit(member)}>
                       Edit

@@ -1,8 +1,9 @@
 /** Reads a collection's members in pages, and builds the requests that change one member. */
-import { brief, duration, patternOf } from "../format.ts";
+import { brief, patternOf } from "../format.ts";
 import { jsonOf, withQuery, type ApiClient, type ApiFailure, type ApiRequest } from "../request.ts";
 import { deadlineOf, pathOf, type KeyRef } from "./key-state.ts";
 import type { CollectionType } from "./key-types.ts";
+import { fineDurationText } from "../../core/durations.ts";
 
 const PAGE_MEMBERS = 50;
 
@@ -180,6 +181,6 @@ function questionAbout({ noun, textsOf }: MemberShape, shown: Member | undefined
   const text = textsOf(found).at(-1)!;
   if (shown === undefined) return `The ${noun} "${cellText(found.name!)}" already exists, with "${cellText(text)}". Overwrite it?`;
   if (text !== textsOf(shown).at(-1)) return `Another client has changed this ${noun} to "${cellText(text)}". Overwrite it?`;
-  const expiry = found.expiresAtMs === undefined ? "does not expire" : `expires in ${duration(found.expiresAtMs - Date.now())}`;
+  const expiry = found.expiresAtMs === undefined ? "does not expire" : `expires in ${fineDurationText(found.expiresAtMs - Date.now())}`;
   return `Another client has written this ${noun}, which now ${expiry}. Save anyway?`;
 }

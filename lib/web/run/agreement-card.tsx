@@ -1,6 +1,7 @@
 /** A timeline for each peer that shows when it was in sync during the last hour. States differ in pattern as well as colour. */
 import { nameOf, type Cluster, type Span } from "../status.ts";
-import { clockTime, duration } from "../format.ts";
+import { clockTime } from "../format.ts";
+import { fineDurationText } from "../../core/durations.ts";
 
 /** The minimum time range. A one-hour scale would show nothing for a new cluster. */
 const SHORTEST_MS = 300_000;
@@ -31,7 +32,7 @@ export function AgreementCard({ cluster: { nodes, nowMs } }: { readonly cluster:
                 const width = percent(end) - percent(begin);
                 return (
                   <span key={begin} class={is} style={{ left: `${percent(begin)}%`, width: `${width}%` }}>
-                    {is === "away" && width > LABEL_PERCENT_MIN && duration(end - begin)}
+                    {is === "away" && width > LABEL_PERCENT_MIN && fineDurationText(end - begin)}
                   </span>
                 );
               })}

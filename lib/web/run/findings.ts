@@ -1,7 +1,7 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
 import type { DownCause } from "../../core/interface/problems.ts";
 import { attentionIn, causeOf, nameOf, type Cluster, type ClusterNode, type NodeReport, type SlotsReport } from "../status.ts";
-import { clockTime, count, duration, listed, plural, sentence, size, keyText } from "../format.ts";
+import { clockTime, count, listed, plural, sentence, size, keyText } from "../format.ts";
 import type { Finding } from "./finding.ts";
 import { layoutFindings } from "./layout-findings.ts";
 import { primariesIn, primaryFindings, twoPrimaries } from "./primary.ts";
@@ -9,11 +9,10 @@ import { ringFindings } from "./ring-findings.ts";
 import { absenceOf, behindLostHub, lostHubFindings, siteFindings } from "./site-findings.ts";
 import { timeFindings } from "./time-findings.ts";
 import { isUp, findOutliers, mayBeCutOff } from "./verdict.ts";
+import { DAY_MS, fineDurationText } from "../../core/durations.ts";
 
 /** The keys that `concord doctor` asks for. A refusal of those has hurt no client. */
 export const PROBE_PREFIX = "concord-doctor-";
-
-const DAY_MS = 86_400_000;
 
 export function findingsIn(cluster: Cluster): Finding[] {
   const lost = behindLostHub(cluster);
@@ -116,7 +115,7 @@ function slotFinding(name: string, kind: string, slots: SlotsReport | undefined,
   const hasRefused = refusedAgoMs < DAY_MS / 24;
   if (open < 0.8 * max && !hasRefused) return [];
   const text = hasRefused
-    ? `It has refused ${count(refused)} since its start, the last one ${duration(refusedAgoMs)} ago.`
+    ? `It has refused ${count(refused)} since its start, the last one ${fineDurationText(refusedAgoMs)} ago.`
     : "At the limit it refuses new ones.";
   return [{ what: `${name} has ${open} of at most ${max} ${kind}`, isBad: open >= max, text: `${text} ${remedy}` }];
 }
@@ -126,7 +125,8 @@ function diskFindings(name: string, { disk, uptimeMs }: NodeReport): Finding[] {
   const fullMs = fullInMs(disk, uptimeMs);
   const isShort = disk.freeBytes < disk.sizeBytes / 20;
   if (!isShort && (fullMs === undefined || fullMs > 14 * DAY_MS)) return [];
-  const pace = fullMs === undefined ? "" : ` At the rate of the last ${duration(uptimeMs)}, it will be full in ${duration(fullMs)}.`;
+  const pace =
+    fullMs === undefined ? "" : ` At the rate of the last ${fineDurationText(uptimeMs)}, it will be full in ${fineDurationText(fullMs)}.`;
   const text = `${size(disk.freeBytes)} are free.${pace} A full disk blocks writes; reads and deletes still work.`;
   return [{ what: `The disk of ${name} is nearly full`, isBad: isShort, text }];
 }
@@ -161,7 +161,7 @@ function differences(cluster: Cluster): Finding[] {
   return odd.map((node): Finding => {
     // The queried node runs the comparison, and cannot compare with itself. If it is the outlier, use any peer that is up.
     const peer = node.asked === true ? nodes.find((other) => other.asked !== true && isUp(other))! : node;
-    const what = `${nameOf(node)} has been out of sync for ${duration(forMs)}`;
+    const what = `${nameOf(node)} has been out of sync for ${fineDurationText(forMs)}`;
     return { what, isBad: false, text: progressOf(node, nodes), button: { does: "compare", peer: peer.address } };
   });
 }
@@ -173,7 +173,7 @@ function progressOf({ status, address, isFull, refusedBytes }: ClusterNode, node
   if (repairing !== undefined) {
     const { entriesIn, entriesExpected, bytesIn, leftMs } = repairing;
     const of = entriesExpected === undefined ? "" : ` of about ${count(entriesExpected)}`;
-    const left = leftMs === undefined ? "" : `, about ${duration(Math.max(leftMs, 1_000))} left`;
+    const left = leftMs === undefined ? "" : `, about ${fineDurationText(Math.max(leftMs, 1_000))} left`;
     return `A repair is running: ${count(entriesIn)}${of} entries received, ${size(bytesIn)}${left}.`;
   }
   if (status?.stalledRepairs !== undefined) return "Its repairs are stalled. See the node's log for the reason.";

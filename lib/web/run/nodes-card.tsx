@@ -2,10 +2,11 @@
 import { HashBadge } from "../components.tsx";
 import { fingerprintsOf } from "../fingerprint.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
-import { count, duration, plural } from "../format.ts";
+import { count, plural } from "../format.ts";
 import { primariesIn } from "./primary.ts";
 import type { Rate } from "./rates.tsx";
 import { isUp, mayBeCutOff } from "./verdict.ts";
+import { fineDurationText } from "../../core/durations.ts";
 
 const STATES = { up: "up", slow: "slow", down: "down", unknown: "no response yet" };
 
@@ -59,7 +60,7 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
                 </td>
                 <td class={node.state === "up" ? "ok" : node.state === "down" ? "bad" : "warn"}>{stateOf(node, cluster)}</td>
                 <Figure name={keysName}>{status === undefined ? "–" : count(isRing ? (status.keysHere ?? 0) : status.keys)}</Figure>
-                <Figure name="behind">{asked || lagMs === undefined ? "–" : lagMs === 0 ? "0 s" : duration(lagMs)}</Figure>
+                <Figure name="behind">{asked || lagMs === undefined ? "–" : lagMs === 0 ? "0 s" : fineDurationText(lagMs)}</Figure>
                 <Figure name="round trip">{roundTripMs === undefined ? "–" : `${roundTripMs.toFixed(1)} ms`}</Figure>
                 <Figure name="writes">
                   {status === undefined ? "–" : rate === undefined ? "…" : `${Math.round(rate.writes).toLocaleString("en")} /s`}
@@ -86,7 +87,7 @@ function inOrder(nodes: readonly ClusterNode[]): ClusterNode[] {
 function dataOf(node: ClusterNode): string {
   const { lagMs, isSpoke } = node;
   if (isSpoke !== true || lagMs === undefined) return "–";
-  if (!isUp(node)) return `last in sync ${duration(lagMs)} ago`;
+  if (!isUp(node)) return `last in sync ${fineDurationText(lagMs)} ago`;
   return lagMs === 0 ? "in sync" : "differs";
 }
 
@@ -103,5 +104,5 @@ function stateOf({ state, sinceMs, status, via, upFor }: ClusterNode, cluster: C
   if (via !== undefined) return `up via ${via}`;
   const word = state === "down" && (upFor !== undefined || mayBeCutOff(cluster)) ? "unreachable" : STATES[state];
   const forMs = state === "up" ? status?.uptimeMs : sinceMs === undefined ? undefined : cluster.nowMs - sinceMs;
-  return forMs === undefined || state === "unknown" ? word : `${word} ${duration(forMs)}`;
+  return forMs === undefined || state === "unknown" ? word : `${word} ${fineDurationText(forMs)}`;
 }

@@ -1,8 +1,9 @@
 /** The primary in words, and what can be wrong with it. The page, `concord status`, `concord primary` and doctor share these texts. */
-import { clockTime, duration, listed, keyText } from "../format.ts";
+import { clockTime, listed, keyText } from "../format.ts";
 import { nameOf, type Cluster, type ClusterNode, type PrimaryReport, type SplitReport } from "../status.ts";
 import type { Finding } from "./finding.ts";
 import { voterFindings, votersInEffect } from "./voters.ts";
+import { fineDurationText } from "../../core/durations.ts";
 
 const SPLITS_SHOWN = 5;
 const QUEUES_SHOWN = 3;
@@ -23,7 +24,7 @@ export function primarySummary(report: PrimaryReport): string {
 }
 
 export function splitText({ kept, yielded, fromMs, untilMs }: SplitReport, nowMs: number): string {
-  return `${kept} and ${yielded} from ${clockTime(fromMs, nowMs)} to ${clockTime(untilMs, nowMs)} (${duration(untilMs - fromMs)})`;
+  return `${kept} and ${yielded} from ${clockTime(fromMs, nowMs)} to ${clockTime(untilMs, nowMs)} (${fineDurationText(untilMs - fromMs)})`;
 }
 
 /** The nodes that report themselves as the primary. With voters, one with an older term has lost its lease, and answers nothing. */

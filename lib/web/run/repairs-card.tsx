@@ -1,6 +1,7 @@
 /** Lists the repairs of the last hour on all nodes, with their causes. Running repairs come first. */
 import { nameOf, type Cluster, type Repair } from "../status.ts";
-import { clockTime, count, duration, size } from "../format.ts";
+import { clockTime, count, size } from "../format.ts";
+import { fineDurationText } from "../../core/durations.ts";
 
 const SHOWN_MAX = 20;
 
@@ -82,7 +83,7 @@ function rowsOf({ nodes, nowMs }: Cluster): Row[] {
         received,
         removed: undefined,
         bytes,
-        took: `${duration(nowMs - sinceMs)} …`,
+        took: `${fineDurationText(nowMs - sinceMs)} …`,
         why: "in progress",
       },
     ];
@@ -95,12 +96,12 @@ function rowsOf({ nodes, nowMs }: Cluster): Row[] {
       const { peer, name, endedMs, entriesIn: received, dropped: removed, bytesIn: bytes, tookMs } = repair;
       const when = clockTime(endedMs, nowMs);
       const from = nameOf({ name, address: peer });
-      return { id: `${to} ${endedMs}`, when, to, from, received, removed, bytes, took: duration(tookMs), why: reasonOf(repair) };
+      return { id: `${to} ${endedMs}`, when, to, from, received, removed, bytes, took: fineDurationText(tookMs), why: reasonOf(repair) };
     });
   return [...running, ...ended];
 }
 
 function reasonOf({ cause, awayMs = 0 }: Repair): string {
-  if (cause === "away") return `the nodes were out of contact for ${duration(awayMs)}`;
+  if (cause === "away") return `the nodes were out of contact for ${fineDurationText(awayMs)}`;
   return cause === "start" ? "the node had just started" : "a push was lost or delayed";
 }

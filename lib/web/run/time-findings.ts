@@ -1,8 +1,9 @@
 /** The problems of the cluster time and the clocks. No node knows which clock is right, so these only say how they differ. */
-import { duration, listed } from "../format.ts";
+import { listed } from "../format.ts";
 import { causeOf, nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
 import type { Finding } from "./finding.ts";
 import { isUp } from "./verdict.ts";
+import { fineDurationText, offsetText } from "../../core/durations.ts";
 
 const CLOCK_MS_MAX = 2_000;
 
@@ -19,7 +20,7 @@ function otherTime(node: ClusterNode, { nodes, nowMs }: Cluster): Finding[] {
   // Its status is newer than its last pong.
   if (timeAheadMs === undefined || Math.abs((status?.clock?.nowMs ?? Infinity) - nowMs) < CLOCK_MS_MAX) return [];
   const text = "TTLs and locks end at different moments there, which can lose data. Correct the clocks.";
-  return [{ what: `The cluster time of ${nameOf(node)} is ${offText(timeAheadMs)} that of ${nameOf(nodes[0]!)}`, isBad: true, text }];
+  return [{ what: `The cluster time of ${nameOf(node)} is ${offsetText(timeAheadMs)} that of ${nameOf(nodes[0]!)}`, isBad: true, text }];
 }
 
 function guesses(nodes: readonly ClusterNode[]): Finding[] {
@@ -32,7 +33,7 @@ function guesses(nodes: readonly ClusterNode[]): Finding[] {
 export function guessText({ clock, uptimeMs = Infinity }: Partial<Pick<NodeReport, "clock" | "uptimeMs">>): string | undefined {
   const { isGuessed = false, removalLagMs = 0 } = clock ?? {};
   if (!isGuessed || (uptimeMs < MINUTE_MS && removalLagMs === 0)) return undefined;
-  const lag = removalLagMs === 0 ? "" : ` Until then, the removal of expired values lags by ${duration(removalLagMs)}.`;
+  const lag = removalLagMs === 0 ? "" : ` Until then, the removal of expired values lags by ${fineDurationText(removalLagMs)}.`;
   return `It is confirmed when most members' clocks agree, or on a single node after ten minutes.${lag}`;
 }
 
@@ -42,15 +43,15 @@ function clocks(nodes: readonly ClusterNode[]): Finding[] {
   const haveOneError = nodes.length > 0 && leastMs >= CLOCK_MS_MAX && spreadMs <= Math.min(leastMs, MINUTE_MS);
   if (!haveOneError) return nodes.flatMap((node, at) => clockFindings(nameOf(node), offsetsMs[at]));
   const text =
-    `On its first day it follows them within ten minutes. Later it adjusts slowly, which takes ${duration(100 * leastMs)}. ` +
+    `On its first day it follows them within ten minutes. Later it adjusts slowly, which takes ${fineDurationText(100 * leastMs)}. ` +
     "If the clocks are right, set it at once: stop all nodes, delete .concord-time.json from every data folder, and start them.";
-  return [{ what: `The cluster time is ${offText(-offsetsMs[0]!)} the clocks of all running nodes`, isBad: false, text }];
+  return [{ what: `The cluster time is ${offsetText(-offsetsMs[0]!)} the clocks of all running nodes`, isBad: false, text }];
 }
 
 export function clockFindings(name: string, aheadMs = 0): Finding[] {
   if (Math.abs(aheadMs) < CLOCK_MS_MAX) return [];
   const text = "Either may be wrong. Enable NTP on all machines, and check the battery of a clock that was wrong after a reboot.";
-  return [{ what: `The clock of ${name} is ${offText(aheadMs)} the cluster time`, isBad: false, text }];
+  return [{ what: `The clock of ${name} is ${offsetText(aheadMs)} the cluster time`, isBad: false, text }];
 }
 
 /** Certificates are checked by the system clock. `nowMs`: that of the operator's machine, which has accepted the queried node's. */
@@ -60,12 +61,8 @@ export function certificateClocks({ nodes }: Cluster, nowMs: number): Finding[] 
     status?.clock === undefined ? clockMs : status.clock.nowMs + status.clock.aheadMs;
   const off = refused.length === 0 ? [] : [nodes[0]!, ...refused].filter((node) => Math.abs(clockOf(node) - nowMs) > 10 * MINUTE_MS);
   return off.map((node) => ({
-    what: `The clock of ${nameOf(node)} is ${offText(clockOf(node) - nowMs)} this machine's`,
+    what: `The clock of ${nameOf(node)} is ${offsetText(clockOf(node) - nowMs)} this machine's`,
     isBad: true,
     text: "By that clock, the certificates of its peers are not valid, so it is cut off from them. Correct the clock first.",
   }));
-}
-
-function offText(aheadMs: number): string {
-  return `${duration(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
 }

@@ -1,8 +1,9 @@
 /** Summarises the cluster's health in a sentence or two: which nodes are up, and whether they are in sync. */
 import { causeOf, nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../status.ts";
-import { duration, listed } from "../format.ts";
+import { listed } from "../format.ts";
 import { primariesIn, primaryReportOf, primarySummary } from "./primary.ts";
 import { votersInEffect, votersSummary } from "./voters.ts";
+import { fineDurationText } from "../../core/durations.ts";
 
 /** Under write load, nodes differ briefly all the time, and compare only at each ping. Only a longer lag counts as out of sync. */
 const DIFFERS = { pings: 3, msMin: 3_000 };
@@ -86,7 +87,8 @@ function describeAvailability(cluster: Cluster): string {
   if (nodes.length === 1) return `${nameOf(nodes[0]!)} is up, and knows no other node.`;
   if (up.length === nodes.length) return up.length === 2 ? "Both nodes are up." : `All ${inWords(up.length)} nodes are up.`;
   const sinceMs = down.length === 1 ? down[0]!.sinceMs : undefined;
-  const isDown = sinceMs === undefined ? `${down.length === 1 ? "is" : "are"} down` : `has been down for ${duration(nowMs - sinceMs)}`;
+  const isDown =
+    sinceMs === undefined ? `${down.length === 1 ? "is" : "are"} down` : `has been down for ${fineDurationText(nowMs - sinceMs)}`;
   const downText = `${listed(down.map(nameOf))} ${isDown}`;
   const unknownText = `${listed(unknown.map(nameOf))} ${unknown.length === 1 ? "has" : "have"} not responded yet`;
   const away = [...(down.length > 0 ? [downText] : []), ...(unknown.length > 0 ? [unknownText] : [])].join(", and ");
@@ -105,7 +107,7 @@ function describeSync(cluster: Cluster): string {
   const isRepaired = up.some(({ status }) => status?.repairing !== undefined);
   const reference = up.length === 2 ? nameOf(up.find((node) => !odd.includes(node))!) : "the others";
   const verb = odd.length === 1 ? "has" : "have";
-  return `${listed(odd.map(nameOf))} ${verb} been out of sync with ${reference} for ${duration(forMs)}${isRepaired ? `, and ${odd.length === 1 ? "is" : "are"} being repaired` : ""}.`;
+  return `${listed(odd.map(nameOf))} ${verb} been out of sync with ${reference} for ${fineDurationText(forMs)}${isRepaired ? `, and ${odd.length === 1 ? "is" : "are"} being repaired` : ""}.`;
 }
 
 /**

@@ -98,15 +98,11 @@ function popFrom(
   return { type, keys, take };
 }
 
-/** More than the clients whose replies can be on their way. */
-const DEADLINES_MAX = 16_384;
-
 function noteDeadline({ values, blocking: { deadlines } }: CommandContext, key: Buffer): void {
   const name = keyOf(key);
   const ttlMs = values.kv.get(name)?.expiresInMs;
   deadlines.delete(name);
   if (ttlMs !== undefined) deadlines.set(name, Math.max(1, ttlMs));
-  if (deadlines.size > DEADLINES_MAX) deadlines.delete(deadlines.keys().next().value!);
 }
 
 /** Only nodes send this command. The node that has popped the members knows the deadline, and the reply does not carry it. */

@@ -9,6 +9,7 @@
  */
 import { hash } from "node:crypto";
 import { compareClocks, type VectorClock } from "./vector-clock.ts";
+import { BoundedMap } from "../../../core/bounded-map.ts";
 
 /** The single name that represents the whole cluster in vector clocks. */
 export const OWN_NAME = "concord";
@@ -29,7 +30,7 @@ const RECEIVED_KEYS_MAX = 50_000;
 const NONE: readonly ReceivedVersion[] = [];
 
 export class ReceivedVersions {
-  readonly #keys = new Map<string, readonly ReceivedVersion[]>();
+  readonly #keys = new BoundedMap<string, readonly ReceivedVersion[]>(RECEIVED_KEYS_MAX);
   readonly #onChange: (key: string, versions: readonly ReceivedVersion[]) => void;
 
   /** `onChange` is called for each key whose versions change. */
@@ -90,9 +91,7 @@ export class ReceivedVersions {
 
   /** Evicts the least recently changed key when full. */
   #keep(key: string, versions: readonly ReceivedVersion[]): void {
-    this.#keys.delete(key);
-    this.#keys.set(key, versions);
-    if (this.#keys.size > RECEIVED_KEYS_MAX) this.#keys.delete(this.#keys.keys().next().value!);
+    this.#keys.renew(key, versions);
   }
 }
 
