@@ -27,7 +27,7 @@ const layers = {
   core: {
     from: [],
     node: {
-      "lib/core/collections/groups/members.ts": ["node:crypto"],
+      "lib/core/collections/groups/group-members.ts": ["node:crypto"],
       "lib/core/collections/ids.ts": ["node:crypto"],
       "lib/core/data/digest.ts": ["node:crypto"],
       "lib/core/data/reserved-keys.ts": ["node:buffer"],
@@ -82,6 +82,8 @@ const layers = {
     node: { "lib/client/sdk/http.ts": ["node:http", "node:https"] },
   },
   "client/adapters": { from: ["client/sdk"] },
+  // Also runs in browsers.
+  "client/doctor": { from: ["lib/core/durations.ts", "lib/core/interface/voters.ts"], typesFrom: ["core"] },
   // Text in, text out.
   "client/formats": {
     from: ["lib/core/json/json.ts", "lib/core/json/json-parts.ts"],
@@ -95,9 +97,10 @@ const layers = {
   // Runs only in browsers, and uses only the node's HTTP API.
   web: {
     from: [
+      "client/doctor",
       "lib/core/durations.ts",
       "lib/core/json/json-slices.ts",
-      ...["error", "exchange", "signals", "watch"].map((name) => `lib/client/sdk/${name}.ts`),
+      ...["error", "node-request", "signals", "watch"].map((name) => `lib/client/sdk/${name}.ts`),
       ...["voters", "status", "problems"].map((name) => `lib/core/interface/${name}.ts`),
     ],
   },
@@ -118,11 +121,22 @@ const layers = {
   },
   cmd: {
     from: [
-      ...["server", "api/http", "net/http", "net/listener", "net/auth", "client/sdk", "client/formats", "cluster/config", "sim"],
+      ...[
+        "server",
+        "api/http",
+        "net/http",
+        "net/listener",
+        "net/auth",
+        "client/sdk",
+        "client/doctor",
+        "client/formats",
+        "cluster/config",
+        "sim",
+      ],
       ...["lib/core/errors.ts", "lib/core/system-errors.ts", "lib/core/policy/names.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
       ...["lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts", "lib/runtime/install-command.ts", "lib/runtime/log.ts"],
       ...["lib/runtime/log-queue.ts", "lib/api/commands/key-patterns.ts"],
-      ...["lib/core/collections/groups/json.ts", "lib/core/collections/groups/members.ts", "lib/core/collections/stream-records.ts"],
+      ...["lib/core/collections/groups/json.ts", "lib/core/collections/groups/group-members.ts", "lib/core/collections/stream-records.ts"],
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
       ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
       ...["lib/core/data/binary-keys.ts", "lib/core/collections/stream-records.ts", "lib/core/json/json-parts.ts"],
@@ -141,10 +155,6 @@ const layers = {
       ],
       // Settings are checked against the data folder and the installed etcd before a node starts.
       ...["lib/storage/folder.ts", "lib/agree/member/folder.ts", "lib/agree/member/program.ts"],
-      // The page and `concord doctor` share their findings.
-      ...["lib/web/run/findings.ts", "lib/web/run/primary.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
-      ...["lib/web/run/finding.ts", "lib/web/run/site-findings.ts", "lib/web/run/layout-findings.ts", "lib/web/run/voters.ts"],
-      "lib/web/run/time-findings.ts",
     ],
     node: true,
   },

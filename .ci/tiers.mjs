@@ -11,7 +11,7 @@ const SLOW = /^test\/(e2e\/|cmd\/course\/wrong-nodes|released\/|api\/redis\/larg
 
 /** So do these, which race against real timers, and can fail on a starved machine. */
 const TIMED =
-  /^test\/(api\/redis\/long-commands|api\/http\/exchange\/deadlines|net\/transport\/slow-line|server\/primary\/(cut-off|one-history|slow))/;
+  /^test\/(api\/redis\/long-commands|api\/http\/io\/deadlines|net\/transport\/slow-line|server\/primary\/(cut-off|one-history|slow))/;
 
 /** To peers and clients with short timeouts, a starved node is down. These files need such timeouts, so nothing runs beside them. */
 export const ALONE =

@@ -1,9 +1,9 @@
 /** `--dry-run` of `leave`, `forget` and `ring --copies`, and the warnings that these commands print before they act. */
 import type { Client } from "../../lib/client/sdk/client.ts";
 import type { Preview, PreviewedNode, Survival } from "../../lib/core/interface/preview.ts";
-import { plural, size } from "../../lib/web/format.ts";
 import { EXIT, Failure } from "./exit.ts";
 import { createPaint, printable, table, type Output } from "./terminal.ts";
+import { plural, size } from "../../lib/client/doctor/wording.ts";
 
 export const DRY_RUN_ARG = {
   type: "boolean",

@@ -1,6 +1,6 @@
 /** Refuses a command that would delete or overwrite more than its user seems to mean. */
 import type { Client } from "../../lib/client/sdk/client.ts";
-import type { MemberRow } from "../../lib/server/members.ts";
+import type { MemberRow } from "../../lib/server/membership-operations.ts";
 import type { Sources, Terminal } from "./command.ts";
 import { environmentName, readVariable } from "./environment.ts";
 import { EXIT, Failure, usageFailure } from "./exit.ts";

@@ -3,10 +3,10 @@
  * with `--join`, or with any member's address in `--peers`.
  */
 import type { Client } from "../../lib/client/sdk/client.ts";
-import type { MemberRow } from "../../lib/server/members.ts";
-import { causeOf } from "../../lib/web/status.ts";
-import { siteFindings } from "../../lib/web/run/site-findings.ts";
-import { clockFindings } from "../../lib/web/run/time-findings.ts";
+import type { MemberRow } from "../../lib/server/membership-operations.ts";
+import { causeOf } from "../../lib/client/doctor/cluster-status.ts";
+import { siteFindings } from "../../lib/client/doctor/site-findings.ts";
+import { clockFindings } from "../../lib/client/doctor/time-findings.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";

@@ -1,7 +1,6 @@
 /** `concord ring`: shows who holds which partitions, changes the number of copies, and declares partitions lost. */
 import type { RingMove, RingPartition, RingReport } from "../../lib/core/interface/ring-status.ts";
-import { rangesText } from "../../lib/web/format.ts";
-import { stuckMoves, zoneFindings } from "../../lib/web/run/layout-findings.ts";
+import { stuckMoves, zoneFindings } from "../../lib/client/doctor/layout-findings.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
@@ -9,6 +8,7 @@ import { DRY_RUN_ARG, printPreview, printWarnings } from "../cli/preview.ts";
 import { readCopies } from "../cli/ring-settings.ts";
 import { createPaint, printable, table, type Output } from "../cli/terminal.ts";
 import { counted, movesText } from "./status.ts";
+import { rangesText } from "../../lib/client/doctor/wording.ts";
 
 /** More moves than this are only counted, unless --all is given. */
 const MOVES_SHOWN = 12;

@@ -1,16 +1,23 @@
 /** `concord status`: a one-screen summary of a node and its peers. */
-import { guessText } from "../../lib/web/run/time-findings.ts";
+import { guessText } from "../../lib/client/doctor/time-findings.ts";
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
-import { rangesText } from "../../lib/web/format.ts";
-import { primarySummary, splitText } from "../../lib/web/run/primary.ts";
-import { NO_HISTORY_YET, pendingText, strangerText, votersInEffect, votersSummary, voterStates } from "../../lib/web/run/voters.ts";
-import type { VotersReport } from "../../lib/web/status.ts";
+import { primarySummary, splitText } from "../../lib/client/doctor/primary-findings.ts";
+import {
+  NO_HISTORY_YET,
+  pendingText,
+  strangerText,
+  votersInEffect,
+  votersSummary,
+  voterStates,
+} from "../../lib/client/doctor/voter-findings.ts";
+import type { VotersReport } from "../../lib/client/doctor/cluster-status.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
 import { createPaint, printable, table, type Output, type Paint } from "../cli/terminal.ts";
 import { durationText, offsetText } from "../../lib/core/durations.ts";
+import { rangesText } from "../../lib/client/doctor/wording.ts";
 
 type ReportedPeer = NodeReport["peers"][number];
 

@@ -8,14 +8,14 @@
  * A load balancer can use other nodes meanwhile, so the node stays unready for longer than clients wait. That happens only once: after a
  * network split, both sides repair, and both would leave the load balancer.
  */
-import type { Gate } from "../api/http/app.ts";
+import type { StartupGate } from "../api/http/app.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import type { NodePart } from "./parts.ts";
 
 export interface FirstRound extends NodePart {
-  readonly gate: Gate;
+  readonly gate: StartupGate;
   /** Opens no later than `gate`. A node that fetches keys on demand need not hold its clients for a long first repair. */
-  readonly clientGate: Gate;
+  readonly clientGate: StartupGate;
   /** Opens the gate if the round is complete. */
   check(): void;
 }
@@ -68,7 +68,7 @@ export function createFirstRound({ replica, waitMsMax, unreadyMsMax, othersAreRe
   };
 }
 
-function createGate(): Gate & { open(): void } {
+function createGate(): StartupGate & { open(): void } {
   const { promise: opened, resolve } = Promise.withResolvers<void>();
   const gate = {
     isOpen: false,

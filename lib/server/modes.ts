@@ -35,6 +35,6 @@ export async function loadModes(data: NodeData, options: NodeOptions) {
     ring: data.ring && (await import("./ring/mode.ts")),
     primary: hasPrimary ? await import("./primary/mode.ts") : undefined,
     agreed: options.agree && (await import("./agreed/mode.ts")),
-    mqtt: options.mqtt === undefined ? undefined : await import("./links/mode.ts"),
+    mqtt: options.mqtt === undefined ? undefined : await import("./mqtt/mode.ts"),
   };
 }

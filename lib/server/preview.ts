@@ -3,7 +3,7 @@ import { NOT_PARTITIONED } from "../api/http/peer/ring.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { PlannedChange, Preview } from "../core/interface/preview.ts";
 import type { AgreementView } from "../core/interface/status.ts";
-import { isUp, LEAVE_FAILURE_MESSAGES, type MemberRow, type Members } from "./members.ts";
+import { isUp, LEAVE_FAILURE_MESSAGES, type MemberRow, type Members } from "./membership-operations.ts";
 import type { RingOperations } from "./ring/operations.ts";
 
 export interface PreviewDeps {

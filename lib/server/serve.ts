@@ -84,7 +84,7 @@ export async function startOn(
     const log = isLog(options.log) ? options.log : createLog(name, options.log);
     const agreedPlan = await planAgreedKeys(options, peers, address);
     const openBackend = options.agree && (await (await import("./agreed/mode.ts")).planAgreement(options.agree, options));
-    if (options.mqtt !== undefined) broker = await (await import("./links/mode.ts")).openBrokerAccess(options.mqtt);
+    if (options.mqtt !== undefined) broker = await (await import("./mqtt/mode.ts")).openBrokerAccess(options.mqtt);
     const resources = { parts, name, address, peers, log, access, server, broker, random: createSystemRandom() };
     const { folder } = options;
     const disk = folder === undefined || options.storage !== undefined ? undefined : await openDiskStorage({ folder, log });

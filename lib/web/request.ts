@@ -5,7 +5,7 @@
  * returned instead of thrown, so that each component can show its own. The access token is kept only in memory.
  */
 import { ClientError } from "../client/sdk/error.ts";
-import { exchange, openStream, type Fetch, type Reply as NodeReply, type Transport, type Stream } from "../client/sdk/exchange.ts";
+import { exchange, openStream, type Fetch, type Reply as NodeReply, type Transport, type Stream } from "../client/sdk/node-request.ts";
 import { onAbort } from "../client/sdk/signals.ts";
 
 export interface ApiRequest {

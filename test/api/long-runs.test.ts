@@ -4,9 +4,9 @@
  */
 import test from "ava";
 import { setFlagsFromString } from "node:v8";
-import { parseLimit } from "../../lib/api/commands/collections/members.ts";
+import { parseLimit } from "../../lib/api/commands/collections/command-kinds.ts";
 import { doubleIn } from "../../lib/api/commands/collections/sorted-sets.ts";
-import { millisecondsOf } from "../../lib/api/http/exchange/value.ts";
+import { millisecondsOf } from "../../lib/api/http/io/value.ts";
 import { validateJson } from "../../lib/core/json/json.ts";
 import { compareNumbers } from "../../lib/core/policy/decimal.ts";
 

@@ -8,7 +8,7 @@ import { restore } from "../../cmd/commands/restore.ts";
 import { doctor, type Row } from "../../cmd/commands/doctor.ts";
 import type { AgreementView } from "../../lib/core/interface/status.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
-import type { Finding } from "../../lib/web/run/finding.ts";
+import type { Finding } from "../../lib/client/doctor/finding.ts";
 import { longTest } from "../support/long.ts";
 import { startTimedNode, type TestNode } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";

@@ -3,7 +3,7 @@ import test from "ava";
 import { forget, leave } from "../../cmd/commands/members.ts";
 import { ring } from "../../cmd/commands/ring.ts";
 import type { Preview } from "../../lib/core/interface/preview.ts";
-import type { MemberRow } from "../../lib/server/members.ts";
+import type { MemberRow } from "../../lib/server/membership-operations.ts";
 import { AgreeGroup } from "../support/agree-group.ts";
 import { send } from "../support/http.ts";
 import { startCluster, until } from "../support/nodes.ts";

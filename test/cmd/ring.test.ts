@@ -6,12 +6,12 @@ import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { ring } from "../../cmd/commands/ring.ts";
 import { partitionOf } from "../../lib/core/partitions/slots.ts";
-import { rangesText } from "../../lib/web/format.ts";
 import { send } from "../support/http.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { ringReport, startRing } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { runCommand } from "./terminal.ts";
+import { rangesText } from "../../lib/client/doctor/wording.ts";
 
 async function run(...argv: string[]): Promise<string> {
   let text = "";

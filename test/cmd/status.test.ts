@@ -1,6 +1,6 @@
 import test from "ava";
 import { scrubNode } from "../../cmd/commands/scrub.ts";
-import { bytesText, durationText, renderStatus } from "../../cmd/commands/status.ts";
+import { bytesText, renderStatus } from "../../cmd/commands/status.ts";
 import { printable, table, wrap } from "../../cmd/cli/terminal.ts";
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { including } from "../support/explained.ts";
@@ -141,8 +141,7 @@ test("status: disk usage and repair progress", (t) => {
   t.regex(text, /^last repair {2}in progress with http:\/\/localhost:8002, 41 of about 680 entries received, about 7 s left$/m);
 });
 
-test("durations and sizes are rounded", (t) => {
-  t.deepEqual([-5, 0, 119_000, 120_000, 7_200_000, 172_800_000].map(durationText), ["0 s", "0 s", "119 s", "2 min", "2 h", "2 d"]);
+test("sizes are rounded", (t) => {
   t.deepEqual([1, 9_999, 10_000, 12_345_678].map(bytesText), ["1 byte", "9999 bytes", "10 kB", "12 MB"]);
 });
 

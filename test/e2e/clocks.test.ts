@@ -96,7 +96,7 @@ for (const hubReboots of [false, true])
       t.true(...satisfying(await secondsLeft(hub, "code0"), (seconds = 0) => seconds > YEAR_S - HOUR_S));
       await clock.set(0);
       await sameData(nodes, 300);
-      await waitFor("the log", () => shop.lines.some((line) => /(corrected|guessed again), 328\d days back: TTLs/.test(line)), { nodes });
+      await waitFor("the log", () => shop.lines.some((line) => /(corrected|guessed again), 328\d d back: TTLs/.test(line)), { nodes });
     },
   );
 

@@ -2,7 +2,7 @@
 import test from "ava";
 import { doctor } from "../../cmd/commands/doctor.ts";
 import type { ClientError, Connection } from "../../lib/client/sdk/connect.ts";
-import type { Cluster } from "../../lib/web/status.ts";
+import type { Cluster } from "../../lib/client/doctor/cluster-status.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { connect } from "../support/patience.ts";

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import { doctor } from "../../cmd/commands/doctor.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
-import type { Finding } from "../../lib/web/run/finding.ts";
+import type { Finding } from "../../lib/client/doctor/finding.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { EVALUATED_AT, firingAlerts, samplesIn, type Sample } from "../support/alerts.ts";
 import { startTimedNode, type TestNode } from "../support/nodes.ts";

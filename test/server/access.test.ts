@@ -13,6 +13,7 @@ import { createClient } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
 import { clusterKeyFile, READ_TOKEN, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
 import { compared } from "../support/explained.ts";
+import { ClientError } from "../../lib/client/sdk/error.ts";
 
 /** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
 const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {}) =>
@@ -36,7 +37,7 @@ test("three nodes with the same key replicate a write, also with ?w=3", async (t
   t.teardown(() => reader.close());
   t.is(await reader.get("hello"), "world");
   await t.throwsAsync(reader.put("hello", 2), {
-    instanceOf: ConcordError,
+    instanceOf: ClientError,
     code: "not-allowed",
     message: /refused: this token is read-only: /,
   });

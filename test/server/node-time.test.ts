@@ -42,7 +42,7 @@ test("a wrong clock is logged once, again when it is much further off, and when 
   t.is(linesAt(3), "");
   t.regex(linesAt(HOUR_MS, true), /^info: the cluster time is 60 min behind the machines' clocks/);
   t.regex(linesAt(3, false, -HOUR_MS), /^warn: .* corrected, 60 min back: TTLs .* end 60 min late$/m);
-  t.regex(linesAt(3, false, 72 * HOUR_MS), /^warn: .* corrected, 3 days forward: TTLs .* keep their length$/m);
+  t.regex(linesAt(3, false, 72 * HOUR_MS), /^warn: .* corrected, 3 d forward: TTLs .* keep their length$/m);
   t.regex(linesAt(HOUR_MS, false, -HOUR_MS, true), /guessed again, 60 min back.*\n.*the cluster time, which is a guess/);
 });
 

@@ -7,7 +7,6 @@ import { connect as connectPlain, type AddressInfo } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { readTlsFiles } from "../../lib/net/auth/tls-files.ts";
-import { ConcordError } from "../../lib/core/errors.ts";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message, Ping } from "../../lib/core/wire/message.ts";
 import { createHttpTransport } from "../../lib/net/transport/http.ts";
@@ -18,6 +17,7 @@ import { createClient } from "../support/patience.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { certificatesFor, clusterKeyFile, type Certificates } from "../support/secrets.ts";
 import { including } from "../support/explained.ts";
+import { ClientError } from "../../lib/client/sdk/error.ts";
 
 /** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
 const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {}) => startNode(t, { timeoutMs: 20_000, ...options });
@@ -176,7 +176,7 @@ test("two nodes with TLS and a key replicate, and a client with the CA can read 
   const stranger = createClient({ node: peers[0]! });
   t.teardown(() => stranger.close());
   await t.throwsAsync(stranger.status(), {
-    instanceOf: ConcordError,
+    instanceOf: ClientError,
     message: /no node answers .* \(its certificate is not signed by the CA that is trusted here\)/,
   });
   const unsigned = await sendFrame(nodes[0]!, peerOf(good));

@@ -4,7 +4,7 @@ import { Peer } from "../../lib/cluster/membership/peer.ts";
 import { incarnationIn } from "../../lib/core/data/dot.ts";
 import { OnceClient } from "../../lib/net/transport/once.ts";
 import { ForwardingPeer } from "../../lib/server/forwarding/peer.ts";
-import type { MemberRow } from "../../lib/server/members.ts";
+import type { MemberRow } from "../../lib/server/membership-operations.ts";
 import { flushMicrotasks } from "../support/driven-nodes.ts";
 import { send } from "../support/http.ts";
 import { startProxiedCluster, until, type OptionsOf, type TestNode } from "../support/nodes.ts";

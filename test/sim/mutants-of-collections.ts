@@ -24,7 +24,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   },
   ...[
     ["of concurrent positions the latest counts", "entries.ts", 'if (kindOf(id) !== "group") return undefined;', "return undefined;"],
-    ["concurrent positions merge to the lowest", "groups/members.ts", "a.position > b.position", "a.position < b.position"],
+    ["concurrent positions merge to the lowest", "groups/group-members.ts", "a.position > b.position", "a.position < b.position"],
     ["a claimed record still counts for its last owner", "derived.ts", "if (!newRows.includes(row))", "if (newRows.length === 0)"],
     ["a late record with the position's id is skipped", "groups/late.ts", "if (id <= position)", "if (id < position)"],
     ["a rebuild forgets how far the node has read", "rebuild.ts", " || kind === ADVANCED", ""],

@@ -4,7 +4,7 @@ import type { Mutant } from "./mutants-of-repair.ts";
 const FAN_OUT = "lib/runtime/fan-out.ts";
 const BATCHES = "lib/runtime/fan-out/batches.ts";
 const INBOX = "lib/runtime/fan-out/inbox.ts";
-const STREAM = "lib/api/http/exchange/event-stream.ts";
+const STREAM = "lib/api/http/io/event-stream.ts";
 const OUTPUT = "lib/api/redis/output.ts";
 
 export const DELIVERY_MUTANTS: readonly Mutant[] = [

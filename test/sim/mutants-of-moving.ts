@@ -49,8 +49,9 @@ const bugs: readonly Mutant[] = [
   {
     name: "a copy is ready after its first page",
     file: "lib/cluster/ring/bundles.ts",
-    find: "if (isForRepair) copy.isSourceComplete = isFromComplete;",
-    replace: 'if (isForRepair && isFromComplete && this.#copies.stateOf(copy) === "filling") this.#copies.setState(copy, "ready");',
+    find: "if (isForRepair) copy.isSourceComplete = part.isComplete === true;",
+    replace:
+      'if (isForRepair && part.isComplete === true && this.#copies.stateOf(copy) === "filling") this.#copies.setState(copy, "ready");',
     faults: [],
   },
   {

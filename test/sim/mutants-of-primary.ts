@@ -26,7 +26,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a read is answered before its batch is confirmed",
-    file: "lib/cluster/node/primary.ts",
+    file: "lib/cluster/node/primary-view.ts",
     find: "return last.opened;",
     replace: "return undefined;",
   },

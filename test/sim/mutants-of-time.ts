@@ -80,7 +80,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: "power cuts: an election steps to the only clock that has a vote",
     file: "lib/core/time/time-votes.ts",
-    find: "ballot.hasLocks ? all.length : clocks.length",
+    find: "ballot.hasLocks ? ballot.all.length : clocks.length",
     replace: "clocks.length",
     primary: true,
   },

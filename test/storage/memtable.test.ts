@@ -6,8 +6,8 @@ import { indexAt } from "../../lib/core/data/layout.ts";
 import { prefixOf } from "../../lib/core/partitions/partition-rows.ts";
 import type { Storage, StorageChange, StoragePage } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
-import { blockAt } from "../../lib/storage/lean/index-block.ts";
-import { LeanStorage } from "../../lib/storage/lean/lean-storage.ts";
+import { blockAt } from "../../lib/storage/row-format/index-block.ts";
+import { TranslatedStorage } from "../../lib/storage/row-format/translated-storage.ts";
 import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
@@ -112,7 +112,7 @@ test("a checkpoint gives the same result as writing each batch", async (t) => {
 test("a key written 1,000 times is checkpointed as one value and two index blocks", async (t) => {
   const tree = createMemoryStorage();
   const given: StorageChange[] = [];
-  const below = new LeanStorage({ ...tree, write: (rows) => (given.push(...rows), tree.write(rows)) });
+  const below = new TranslatedStorage({ ...tree, write: (rows) => (given.push(...rows), tree.write(rows)) });
   await below.write([put(indexAt(ONE, 20), "k")]);
   given.length = 0;
   const writes = Array.from({ length: 1_000 }, (_, i) => [

@@ -13,7 +13,7 @@ import { restoreBackup } from "../../lib/storage/backup/restore.ts";
 import { BALLAST_FILE } from "../../lib/storage/ballast.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { migratedOf, setFeatures, setMigrated } from "../../lib/storage/folder.ts";
-import { ORIGIN_PREFIXES } from "../../lib/storage/lean/origins.ts";
+import { ORIGIN_PREFIXES } from "../../lib/storage/row-format/origins.ts";
 import { openLmdbFile } from "../../lib/storage/lmdb/lmdb.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { remove } from "../contract/storage-engine.ts";

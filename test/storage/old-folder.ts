@@ -9,7 +9,7 @@ import { prefixOf } from "../../lib/core/partitions/partition-rows.ts";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
 import { openStore } from "../../lib/core/store/store-open.ts";
 import { formatOf, MARKER_FILE } from "../../lib/storage/folder.ts";
-import { LeanStorage } from "../../lib/storage/lean/lean-storage.ts";
+import { TranslatedStorage } from "../../lib/storage/row-format/translated-storage.ts";
 import { openLmdbFile, openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { writeVoterRecord } from "../../lib/storage/voter-record.ts";
@@ -64,10 +64,10 @@ export async function writeOldFolder(folder: string, { hasOldIndex = true, hasOn
   const rows = [...stores.flatMap(({ old }) => old), point, mark];
   await (await openLmdbStorage({ folder })).close();
   const file = await openLmdbFile(folder, { areChecked: () => true });
-  // A later release has added lean entries, without converting the index.
-  const isLean = ({ key }: StorageChange): boolean => !hasOldIndex || key.startsWith(`${ENTRY}key 1`);
-  await file.write(rows.filter((row) => !isLean(row)));
-  await new LeanStorage(file).write(rows.filter(isLean));
+  // A later release has added short entries, without converting the index.
+  const isShort = ({ key }: StorageChange): boolean => !hasOldIndex || key.startsWith(`${ENTRY}key 1`);
+  await file.write(rows.filter((row) => !isShort(row)));
+  await new TranslatedStorage(file).write(rows.filter(isShort));
   await file.close();
   const record = blankRecord(["old"]);
   await writeVoterRecord(folder, { ...record, list: { ...record.list, ...(hasOneHistory && { hasOneHistory }) } });

@@ -31,7 +31,7 @@ async function withPages(t: ExecutionContext, pageSize: number): Promise<string>
 }
 
 longTest("the tests of the data file pass with pages of 16 KiB", async (t) => {
-  const files = ["probe", "lean", "free-pages", "page-check", "search-check"].map((name) => `test/storage/${name}.test.ts`);
+  const files = ["probe", "row-format", "free-pages", "page-check", "search-check"].map((name) => `test/storage/${name}.test.ts`);
   const { TEST_TIMES: _, ...env } = process.env;
   const { status, stdout, stderr } = spawnSync(process.execPath, ["node_modules/ava/entrypoints/cli.js", "--serial", ...files], {
     cwd: ROOT,

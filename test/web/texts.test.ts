@@ -9,13 +9,14 @@ import { drawingOf, withHistoryOf } from "../../lib/web/keys/history.ts";
 import { jsonErrorIn, prettyPrint } from "../../lib/web/keys/json-format.ts";
 import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row } from "../../lib/web/keys/rows.ts";
 import { fingerprintsOf } from "../../lib/web/fingerprint.ts";
-import { findingsIn, suggestNewerEtcd } from "../../lib/web/run/findings.ts";
-import { verdictOf } from "../../lib/web/run/verdict.ts";
-import { suggestVoters } from "../../lib/web/run/voters.ts";
-import type { ClusterNode, NodeReport, PrimaryReport, VotersReport } from "../../lib/web/status.ts";
-import { compareKeys, duration, listed, size, visible } from "../../lib/web/format.ts";
+import { findingsIn, suggestNewerEtcd } from "../../lib/client/doctor/findings.ts";
+import { verdictOf } from "../../lib/client/doctor/verdict.ts";
+import { suggestVoters } from "../../lib/client/doctor/voter-findings.ts";
+import type { ClusterNode, NodeReport, PrimaryReport, VotersReport } from "../../lib/client/doctor/cluster-status.ts";
+import { compareKeys } from "../../lib/web/format.ts";
 import { SEED, holds } from "../support/property.ts";
 import { REFUSED, unreachable, type PeerProblem } from "../../lib/core/interface/problems.ts";
+import { listed, size, visible } from "../../lib/client/doctor/wording.ts";
 
 test("paging through the key tree lists every key exactly once", async (t) => {
   const key = fc
@@ -362,8 +363,7 @@ test("pops from one queue are a finding only if several nodes serve them in the 
   t.is(findingsOf(a, popping("b", "mail", 10, 20), popping("c", "jobs", 21, 30)), "");
 });
 
-test("durations, sizes and names are formatted for display", (t) => {
-  t.deepEqual([41, 1_999, 119_000, 120_000, 7_200_000, 172_800_000].map(duration), ["41 ms", "1 s", "119 s", "2 min", "2 h", "2 d"]);
+test("sizes and names are formatted for display", (t) => {
   t.deepEqual([999, 1_000, 45_600, 6.6e6].map(size), ["999 B", "1.0 kB", "46 kB", "6.6 MB"]);
   t.deepEqual([[], ["a"], ["a", "b"], ["a", "b", "c"]].map(listed), ["", "a", "a and b", "a, b and c"]);
   t.is(visible("a\n\u202eb\u007f"), "a\u240a\ufffdb\u2421");

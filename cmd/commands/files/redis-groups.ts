@@ -1,6 +1,6 @@
 /** Reads the consumer groups of a Redis stream as elements of the stream's JSON. */
 import { groupMemberJson } from "../../../lib/core/collections/groups/json.ts";
-import { nameOf, type GroupMember } from "../../../lib/core/collections/groups/members.ts";
+import { nameOf, type GroupMember } from "../../../lib/core/collections/groups/group-members.ts";
 import { textOfBytes } from "../../../lib/core/collections/member-json.ts";
 import { parseStreamId } from "../../../lib/core/collections/stream-records.ts";
 

@@ -3,9 +3,9 @@
  * write has a writer and a time, and each node has a start time. That is enough to verify that a goal was not reached by accident.
  */
 import type { Client } from "../../../lib/client/sdk/client.ts";
-import { nameOf, type Cluster, type ClusterNode } from "../../../lib/web/status.ts";
-import { listed } from "../../../lib/web/format.ts";
+import { nameOf, type Cluster, type ClusterNode } from "../../../lib/client/doctor/cluster-status.ts";
 import type { Why } from "../why.ts";
+import { listed } from "../../../lib/client/doctor/wording.ts";
 
 export interface ClusterView {
   /** The queried node comes first. */

@@ -2,10 +2,10 @@
  * The exercises of the lessons that use running nodes: a goal and a check for each. Every goal also appears word for word in its lesson,
  * which test/cmd/lesson.test.ts verifies.
  */
-import { nameOf } from "../../../lib/web/status.ts";
-import { listed } from "../../../lib/web/format.ts";
+import { nameOf } from "../../../lib/client/doctor/cluster-status.ts";
 import type { Why } from "../why.ts";
 import { differing, hasStartedWithDeleted, stoppedDuringWrite, together, type ClusterView, type Missing } from "./cluster-view.ts";
+import { listed } from "../../../lib/client/doctor/wording.ts";
 
 export interface Exercise {
   /** A statement that is true once the exercise is solved. */

@@ -1,8 +1,8 @@
 /** The exercises of the lessons on a queue: through a failover, and through a cut cable. */
-import { listed } from "../../../lib/web/format.ts";
-import { votersInEffect } from "../../../lib/web/run/voters.ts";
+import { votersInEffect } from "../../../lib/client/doctor/voter-findings.ts";
 import { downDuringWrite, stoppedDuringWrite, type ClusterView, type Missing } from "./cluster-view.ts";
 import type { Exercise } from "./exercises.ts";
+import { listed } from "../../../lib/client/doctor/wording.ts";
 
 /** Both lessons number their jobs with this counter. The first sends four. */
 const COUNTER = "last-job";

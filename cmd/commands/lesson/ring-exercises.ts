@@ -1,5 +1,5 @@
 /** The exercises of the lesson on the ring. They judge the layout as the queried node reports it. */
-import type { PartitionsReport } from "../../../lib/web/status.ts";
+import type { PartitionsReport } from "../../../lib/client/doctor/cluster-status.ts";
 import type { ClusterView, Missing } from "./cluster-view.ts";
 import type { Exercise } from "./exercises.ts";
 

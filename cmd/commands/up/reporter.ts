@@ -5,7 +5,7 @@
  * Both sender and receiver report each message, and only the sender's report is used. Events from different nodes arrive out of order, so
  * they are buffered briefly and sorted by the machine's monotonic clock.
  */
-import type { EventLog, LoggedEvent } from "../../../lib/api/http/exchange/event-log.ts";
+import type { EventLog, LoggedEvent } from "../../../lib/api/http/io/event-log.ts";
 import { wireOf, type Supervisor } from "./supervisor.ts";
 import { followNode, type ReportedEvent } from "./follow.ts";
 import { createLetters } from "./letters.ts";

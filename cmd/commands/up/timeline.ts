@@ -4,8 +4,8 @@
  * An event may carry a state change. The state before the oldest event is kept, so the state at any later event can be rebuilt. Pings
  * between nodes that agree are the most common and least informative events, so they are dropped first.
  */
-import type { EventLog, LoggedEvent } from "../../../lib/api/http/exchange/event-log.ts";
-import { renderEvent } from "../../../lib/api/http/exchange/event-log.ts";
+import type { EventLog, LoggedEvent } from "../../../lib/api/http/io/event-log.ts";
+import { renderEvent } from "../../../lib/api/http/io/event-log.ts";
 
 /** One node as the page sees it. The optional fields come from its last report and are missing before the first. */
 export interface NodeView {

@@ -5,7 +5,7 @@ import type { UniversalServerResponse } from "@connectrpc/connect/protocol";
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
 import type { IncomingMessage } from "node:http";
 import type { Http2Request, Http2Response } from "../../net/listener/http2/messages.ts";
-import { CHUNK_BYTES } from "../http/exchange/response.ts";
+import { CHUNK_BYTES } from "../http/io/response.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { UNREAD_BYTES_MAX } from "../../core/interface/reply-budget.ts";
 import { createClusterNode } from "./cluster-node.ts";

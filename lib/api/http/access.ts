@@ -15,10 +15,10 @@ import { nonLocalReason, type NonLocalReason, type OwnMachineOptions } from "../
 import { digestOf, isSigned } from "../../net/auth/signature.ts";
 import type { Role, Tokens } from "../../net/auth/tokens.ts";
 import type { Seal, Verifier } from "../../net/auth/verifier.ts";
-import { rawUrl, type HttpContext, type Middleware } from "./exchange/context.ts";
+import { rawUrl, type HttpContext, type Middleware } from "./io/context.ts";
 import { HttpError, RETRY, type HeaderValues } from "../../net/http/errors.ts";
-import { errorResponse, json, respond } from "./exchange/response.ts";
-import { expectBody, hasBody, readBodyBytes } from "./exchange/body.ts";
+import { errorResponse, json, respond } from "./io/response.ts";
+import { expectBody, hasBody, readBodyBytes } from "./io/body.ts";
 import { requiredAccess, type RouteMatch, type Who } from "./routes.ts";
 import { isAboutDates } from "../../net/auth/tls-reason.ts";
 

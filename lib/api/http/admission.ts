@@ -3,9 +3,9 @@ import { isSigned } from "../../net/auth/signature.ts";
 import { turnOf } from "../../net/listener/pipelining.ts";
 import type { Bindings } from "../../net/listener/app.ts";
 import { TurnQueue } from "../../runtime/turns.ts";
-import type { Middleware } from "./exchange/context.ts";
+import type { Middleware } from "./io/context.ts";
 import { CLOSE, HttpError, RETRY } from "../../net/http/errors.ts";
-import { errorResponse } from "./exchange/response.ts";
+import { errorResponse } from "./io/response.ts";
 import { onlyWrites, type Route, type RouteMatch } from "./routes.ts";
 
 /** One poll can deliver a request from every connection, and Node would handle all of them first. */

@@ -12,12 +12,12 @@ import type { Access } from "./access.ts";
 import { admit } from "./admission.ts";
 import { cors, guardBrowsers, type BrowsersOptions } from "./browsers.ts";
 import { createClientFileRoute } from "./client-file.ts";
-import { createHono, keyOf, parseUrl, type Handler, type HttpContext, type HttpEnv, type Middleware } from "./exchange/context.ts";
+import { createHono, keyOf, parseUrl, type Handler, type HttpContext, type HttpEnv, type Middleware } from "./io/context.ts";
 import { HttpError, httpErrorOf } from "../../net/http/errors.ts";
-import { refuseUnusedParameters } from "./exchange/unused.ts";
-import { errorResponse } from "./exchange/response.ts";
-import { UnreadBudget } from "./exchange/unread-budget.ts";
-import { createBodies } from "./exchange/body.ts";
+import { refuseUnusedParameters } from "./io/unused.ts";
+import { errorResponse } from "./io/response.ts";
+import { UnreadBudget } from "./io/unread-budget.ts";
+import { createBodies } from "./io/body.ts";
 import { createOperatorRoutes, createPrimaryRoute, ifReady, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoutes, type PeerInbox } from "./peer/peer.ts";
@@ -45,7 +45,7 @@ export interface AppDeps extends Omit<OperationDeps, "bodies"> {
   /** Called for each rejected request about keys. */
   readonly onRejected: (request: RejectedRequest) => void;
   readonly log: Log;
-  readonly gate: Gate;
+  readonly gate: StartupGate;
   readonly browsers: BrowsersOptions;
   /** Undefined allows every request. */
   readonly access: Access | undefined;
@@ -54,7 +54,7 @@ export interface AppDeps extends Omit<OperationDeps, "bodies"> {
 }
 
 /** Client requests wait here until the node's first round of pings has finished. */
-export interface Gate {
+export interface StartupGate {
   readonly isOpen: boolean;
   readonly opened: Promise<void>;
 }

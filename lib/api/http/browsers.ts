@@ -10,9 +10,9 @@
  */
 import type { IncomingMessage } from "node:http";
 import { isFromLoopback, isOwnHost } from "../../net/auth/own-machine.ts";
-import type { Middleware } from "./exchange/context.ts";
+import type { Middleware } from "./io/context.ts";
 import { CLOSE, HttpError } from "../../net/http/errors.ts";
-import { errorResponse } from "./exchange/response.ts";
+import { errorResponse } from "./io/response.ts";
 
 export interface BrowsersOptions {
   /** Origins whose pages may use this node, such as https://app.example.com. */

@@ -1,9 +1,9 @@
 /** GET /client.js: the client library as one file, for `import { connect } from "/client.js"`. GET /client.d.ts: its types. */
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
-import type { Handler } from "./exchange/context.ts";
+import type { Handler } from "./io/context.ts";
 import { HttpError } from "../../net/http/errors.ts";
-import { errorResponse, respond } from "./exchange/response.ts";
+import { errorResponse, respond } from "./io/response.ts";
 import { matchesTag } from "./v1/conditions.ts";
 
 const TYPES = { "client.js": "text/javascript; charset=utf-8", "client.d.ts": "text/plain; charset=utf-8" } as const;

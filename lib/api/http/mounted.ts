@@ -13,7 +13,7 @@ import { Meter } from "../../net/listener/meter.ts";
 import type { Bindings, FetchApp } from "../../net/listener/app.ts";
 import { RETRY } from "../../net/http/errors.ts";
 import { OldRequests } from "../../net/listener/old-requests.ts";
-import { isBodyConsumed, rebuildRequest } from "./exchange/parsed-body.ts";
+import { isBodyConsumed, rebuildRequest } from "./io/parsed-body.ts";
 
 export interface Mounted {
   readonly meter: Meter;

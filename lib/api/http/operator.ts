@@ -1,9 +1,9 @@
 /** Routes for operators and monitoring: health checks, metrics, status, and maintenance of the data. */
 import type { Kv } from "../../core/interface/kv.ts";
 import type { NamedNode } from "../../core/interface/primary.ts";
-import { namedHandlers, type Handler, type HttpContext, type Middleware } from "./exchange/context.ts";
+import { namedHandlers, type Handler, type HttpContext, type Middleware } from "./io/context.ts";
 import { HttpError, RETRY } from "../../net/http/errors.ts";
-import { errorResponse, json, respond, respondWithStream } from "./exchange/response.ts";
+import { errorResponse, json, respond, respondWithStream } from "./io/response.ts";
 
 export interface Health {
   /** The reason why the node is not ready, or undefined if it is. */

@@ -8,9 +8,9 @@ import { createHash } from "node:crypto";
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
 import type { Bindings } from "../../net/listener/app.ts";
-import type { Handler } from "./exchange/context.ts";
+import type { Handler } from "./io/context.ts";
 import { HttpError, type HeaderValues } from "../../net/http/errors.ts";
-import { errorResponse, respond } from "./exchange/response.ts";
+import { errorResponse, respond } from "./io/response.ts";
 import { matchesTag } from "./v1/conditions.ts";
 
 /** `textFor` builds the response for clients that do not accept HTML. `base` is the requested URL without a trailing slash. */

@@ -4,7 +4,7 @@
  * Access control, priority under load, pipelining order, 404 and 405, the labels in GET /metrics and GET /openapi.json all follow from this
  * table. To add a route, add a row. The handlers of /ping, /store, /store/key, /store/hash and /replicate are in store/store.ts.
  */
-import type { Handler } from "./exchange/context.ts";
+import type { Handler } from "./io/context.ts";
 import type { createOperatorRoutes } from "./operator.ts";
 import type { createRingPeerRoutes } from "./peer/ring.ts";
 import type { createKeyRoutes } from "./store/key.ts";

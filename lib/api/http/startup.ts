@@ -1,9 +1,9 @@
 /** The app that runs while the port is bound but the data is not open yet. It holds requests, but answers health checks, or it would look hung. */
-import { createHono } from "./exchange/context.ts";
+import { createHono } from "./io/context.ts";
 import type { FetchApp } from "../../net/listener/app.ts";
 import { HttpError, RETRY } from "../../net/http/errors.ts";
 import { WAITING_MAX } from "../../net/http/limits.ts";
-import { errorResponse } from "./exchange/response.ts";
+import { errorResponse } from "./io/response.ts";
 import { alive, ifReady, notReady } from "./operator.ts";
 
 const OPENING = "the data is being opened";

@@ -6,7 +6,7 @@
  * increments cannot carry one, nor can writes of a named type. They are preceded by a read with the token on the same node, which makes that node catch up.
  */
 import { ClientError } from "./error.ts";
-import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
+import { parseJsonReply, type NodeRequest, type Reply } from "./node-request.ts";
 import { listKeys } from "./list.ts";
 import { createBatch, coalesceReads, createMany, createReadMany, staleError, readInSession } from "./many.ts";
 import type { KeyType } from "./member-types.ts";

@@ -1,6 +1,6 @@
 /** Lists, reads and resolves conflicts: keys that have several concurrent values (siblings). */
 import { areSameBytes } from "./calls.ts";
-import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
+import { parseJsonReply, type NodeRequest, type Reply } from "./node-request.ts";
 import type { Nodes } from "./nodes.ts";
 import { withOriginalParts } from "./original-parts.ts";
 import { timeLeft } from "./parts.ts";

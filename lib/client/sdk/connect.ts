@@ -15,7 +15,7 @@ import { AS_JAVASCRIPT, AS_TEXT, WITH_STRINGS, type TextOrBytes } from "./value.
 
 export { ClientError } from "./error.ts";
 export type { ClientErrorCode } from "./error.ts";
-export type { Fetch } from "./exchange.ts";
+export type { Fetch } from "./node-request.ts";
 export type {
   ChangeOptions,
   KeyType,

@@ -9,7 +9,7 @@ import { originalBytes } from "../../core/data/binary-keys.ts";
 import { partitionOfSlot, slotOf } from "../../core/partitions/hash-slot.ts";
 import type { RingRoutes } from "../../core/interface/ring-status.ts";
 import { ClientError } from "./error.ts";
-import { exchange, parseJsonReply, type NodeRequest, type Transport } from "./exchange.ts";
+import { exchange, parseJsonReply, type NodeRequest, type Transport } from "./node-request.ts";
 import { NODE_SPECIFIC, type Nodes } from "./nodes.ts";
 
 /** The shortest time between two requests for the routes. */

@@ -7,7 +7,7 @@
 import { Agent, request, type IncomingMessage, type RequestOptions } from "node:http";
 import { TLS_REASONS } from "../../net/auth/tls-reason.ts";
 import { ClientError } from "./error.ts";
-import type { Fetch } from "./exchange.ts";
+import type { Fetch } from "./node-request.ts";
 
 export interface HttpOptions {
   /** PEM certificates of the CA to trust. Default: the CAs that Node.js trusts. */
@@ -113,7 +113,7 @@ class ConnectionError extends Error {
   code = "";
 }
 
-/** Makes the message readable, and keeps the properties that exchange.ts uses to detect that nothing was sent. */
+/** Makes the message readable, and keeps the properties that node-request.ts uses to detect that nothing was sent. */
 function toReadableError(
   error: Error & { readonly code?: string; readonly syscall?: string; readonly errors?: readonly unknown[] },
   hadHandshake: boolean,

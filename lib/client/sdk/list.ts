@@ -1,6 +1,6 @@
 /** Counts keys, and pages through GET /v1/kv. A cursor is not tied to a node, so the next page may come from another one. */
 import { ClientError } from "./error.ts";
-import { parseJsonReply } from "./exchange.ts";
+import { parseJsonReply } from "./node-request.ts";
 import type { Nodes } from "./nodes.ts";
 import type { Counted, CountOptions, Entry, FolderOptions, RangeOptions } from "./types.ts";
 import { queryOf, typeOf, type WireValue } from "./value.ts";

@@ -3,7 +3,7 @@
  * the client always gives the lock up first.
  */
 import { ClientError } from "./error.ts";
-import { parseJsonReply } from "./exchange.ts";
+import { parseJsonReply } from "./node-request.ts";
 import type { Nodes } from "./nodes.ts";
 import { pause } from "./signals.ts";
 import type { Lock, LockOptions } from "./types.ts";

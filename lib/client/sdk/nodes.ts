@@ -7,7 +7,7 @@
  * a token, which is idempotent. A write that a node has answered with `unknown-outcome` is never retried.
  */
 import { ClientError, type ClientErrorDetails } from "./error.ts";
-import { exchange, parseJsonReply, openStream, type NodeRequest, type Reply, type Stream, type Transport } from "./exchange.ts";
+import { exchange, parseJsonReply, openStream, type NodeRequest, type Reply, type Stream, type Transport } from "./node-request.ts";
 import { mayResend } from "./runtime.ts";
 import type { NodeState } from "./types.ts";
 import { AS_JAVASCRIPT, type ValueCodec } from "./value.ts";

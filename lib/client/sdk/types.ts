@@ -4,7 +4,7 @@
  * A schema maps keys to value types: `connect<{ config: Config; [user: `user/${string}`]: User }>(…)`. It exists only at compile time;
  * stored values are not validated against it.
  */
-import type { Fetch } from "./exchange.ts";
+import type { Fetch } from "./node-request.ts";
 import type { Lock, LockOptions } from "./lock-types.ts";
 import type { KeyType, MemberCalls } from "./member-types.ts";
 

@@ -7,7 +7,7 @@
  * It does the same when a node says that changes of agreed keys do not reach it.
  */
 import { ClientError } from "./error.ts";
-import type { Stream } from "./exchange.ts";
+import type { Stream } from "./node-request.ts";
 import { reachableShare, type Nodes } from "./nodes.ts";
 import { onAbort, pause } from "./signals.ts";
 import type { Change, LiveWatch, LiveWatchOptions, WatchState } from "./types.ts";

@@ -6,7 +6,7 @@
  */
 import { additionsIn, memberIn, memberKey, placeOf, REMOVAL_MARK } from "../../core/collections/entries.ts";
 import { isHashed } from "../../core/collections/ids.ts";
-import { isGroupMember, kindOf } from "../../core/collections/groups/members.ts";
+import { isGroupMember, kindOf } from "../../core/collections/groups/group-members.ts";
 import { textOfBytes, valueJson } from "../../core/collections/member-json.ts";
 import type { Held as HeldMember } from "../../core/collections/source.ts";
 import { formatStreamId, HEAD_NAME, idInName } from "../../core/collections/stream-records.ts";

@@ -30,7 +30,7 @@ export class SpaceCheck {
     const { input } = queued;
     if (input.type !== "write") return undefined;
     const bytes = addedBytes(input.operations);
-    if (bytes === 0 || hasDiskSpace(this.#reader, bytes, 0, input.worksOff)) return undefined;
+    if (bytes === 0 || hasDiskSpace(this.#reader, bytes, 0, input.isConsuming)) return undefined;
     if (queued.hasWaited === true)
       return [{ type: "answer-client", ticket: input.ticket, result: { ok: false, error: diskFull(this.#name), copies: 0 } }];
     this.waiting++;

@@ -2,7 +2,7 @@
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { checkDiskSpace } from "../../core/rows/disk-space.ts";
-import { pushWorksOff } from "../../core/rows/work-off.ts";
+import { isConsumingPush } from "../../core/rows/consuming-writes.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { faultOf, PeerFault } from "../../core/wire/fault.ts";
 import type { Push, WireEntry } from "../../core/wire/message.ts";
@@ -66,7 +66,7 @@ function withoutDeltas(store: Store, { entries, context }: Push): Restored {
 function mergeEach(store: Store, entries: readonly WireEntry[], context: Context, nowMs: number) {
   const merged: MergeOutcome[] = [];
   const errors: ConcordError[] = [];
-  const usesReserve = pushWorksOff(entries);
+  const usesReserve = isConsumingPush(entries);
   for (const entry of entries) {
     try {
       checkDiskSpace(store.reader, entry, usesReserve);

@@ -103,18 +103,24 @@ export class Bundles {
 
   onAnswer(from: string, answer: BundleAnswer, now: Now): Output[] {
     if (this.#inFlight.get(from)?.exchange === answer.exchange) this.#inFlight.delete(from);
-    return (this.#isOwnRing(answer) ? answer.parts : []).flatMap(({ partition, message, isComplete: isFromComplete = false }) => {
-      const copy = this.#copies.get(partition);
-      if (copy === undefined) return [];
-      const isForRepair = copy.puller.awaits(answer.exchange);
-      if (isForRepair) copy.isSourceComplete = isFromComplete;
-      const work = (): Output[] => {
-        if (message !== undefined) return copy.onMessage(message, from, now);
-        // The peer has no such copy. Waiting for a timeout would hold up the repairs of all other partitions.
-        return isForRepair ? copy.puller.onPeerDown(from, now) : copy.onPeerFailed(from);
-      };
-      return this.#copies.run(copy, now, work, from);
-    });
+    if (!this.#isOwnRing(answer)) return [];
+    const outputs: Output[] = [];
+    for (const part of answer.parts) {
+      const copy = this.#copies.get(part.partition);
+      if (copy !== undefined) outputs.push(...this.#onAnswerPart(copy, part, answer.exchange, from, now));
+    }
+    return outputs;
+  }
+
+  #onAnswerPart(copy: RingCopy, part: BundlePart, exchange: number, from: string, now: Now): Output[] {
+    const { message } = part;
+    const isForRepair = copy.puller.awaits(exchange);
+    if (isForRepair) copy.isSourceComplete = part.isComplete === true;
+    const run = (work: () => Output[]): Output[] => this.#copies.run(copy, now, work, from);
+    if (message !== undefined) return run(() => copy.onMessage(message, from, now));
+    // The peer has no such copy. Waiting for a timeout would hold up the repairs of all other partitions.
+    if (isForRepair) return run(() => copy.puller.onPeerDown(from, now));
+    return run(() => copy.onPeerFailed(from));
   }
 
   onProgress(exchange: number, now: Now): void {

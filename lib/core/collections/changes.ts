@@ -15,7 +15,7 @@ import {
 import { addDecimals, decimalOf, floatIn, isCountable, textOfDecimal, ZERO } from "../policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../policy/parts.ts";
 import { collect, type Steps } from "../steps.ts";
-import { checkGroupMember, copiedValue, isGroupMember, scoreOf } from "./groups/members.ts";
+import { checkGroupMember, copiedValue, isGroupMember, scoreOf } from "./groups/group-members.ts";
 import { idBetween, idOf, isListId, pushedId, wholeListId } from "./ids.ts";
 import { bytesOfJson } from "./member-json.ts";
 import { ChangedSource, NO_BYTES, type Held, type MemberSource } from "./source.ts";

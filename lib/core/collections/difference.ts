@@ -3,7 +3,7 @@ import { ConcordError } from "../errors.ts";
 import type { MemberChange } from "../interface/collections.ts";
 import type { Expiries } from "../policy/policy.ts";
 import { canonicalPart, isSentBack } from "../json/json-parts.ts";
-import { isGroupMember } from "./groups/members.ts";
+import { isGroupMember } from "./groups/group-members.ts";
 import { idsBetween } from "./ids.ts";
 import { textOfBytes, valueJson } from "./member-json.ts";
 import type { SinceRead } from "./seen.ts";

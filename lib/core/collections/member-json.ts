@@ -9,7 +9,7 @@
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
 import { canonicalPart, elementsOf, propertiesOf } from "../json/json-parts.ts";
 import { groupMemberJson, groupMemberOfJson } from "./groups/json.ts";
-import { decodeGroupMember, encodeGroupMember, isGroupMember, nameOf } from "./groups/members.ts";
+import { decodeGroupMember, encodeGroupMember, isGroupMember, nameOf } from "./groups/group-members.ts";
 import { idOf } from "./ids.ts";
 import { NO_BYTES, type Held } from "./source.ts";
 import {

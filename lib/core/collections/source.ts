@@ -9,7 +9,7 @@ import { GROUP_MARK } from "../data/reserved-keys.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
 import { finished, type Steps } from "../steps.ts";
-import { isGroupMember, talliesOf } from "./groups/members.ts";
+import { isGroupMember, talliesOf } from "./groups/group-members.ts";
 import { END, endsWith, NO_ENDS, SCORE_BYTES, scoreChars, type Ends } from "./ids.ts";
 
 export interface Held extends CollectionMember {
@@ -81,7 +81,7 @@ export interface MemberSource {
   countUpTo?(span: Span, max: number): Steps<Counted> | undefined;
   /** For random draws (random.ts). */
   candidates(): Steps<Candidates>;
-  /** Only for a stream: a count of members of its consumer groups (groups/members.ts), without a walk. */
+  /** Only for a stream: a count of members of its consumer groups (groups/group-members.ts), without a walk. */
   tally?(name: string): number;
   /** The members that have several values. */
   contests?(): Iterable<Contest>;

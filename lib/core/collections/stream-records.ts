@@ -1,5 +1,5 @@
 /**
- * The members of a stream: one for each record, the head, and those of its consumer groups (groups/members.ts).
+ * The members of a stream: one for each record, the head, and those of its consumer groups (groups/group-members.ts).
  *
  * A record's name is its id, followed by a suffix that keeps it apart from a concurrent record with the same id. Its value is its fields.
  * The head remembers what removed records leave behind. It exists from the first removal on, and keeps an emptied stream in the store.

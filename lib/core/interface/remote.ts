@@ -140,7 +140,7 @@ export interface Gate {
   /** This node as a source. Its results pass the gate. */
   readonly local: Source;
   /** Runs a read, or a client's write, on this node's keys. Rejects with `elsewhere` or `unknown-outcome` if the node may not reply. */
-  confirming<T>(writer: Requester | "read", run: () => MaybePromise<T>): MaybePromise<T>;
+  pass<T>(writer: Requester | "read", run: () => MaybePromise<T>): MaybePromise<T>;
   /** The receipt of a write that has passed the gate, with the copies that it has got there. */
   withCopies<T extends { readonly copies: number }>(receipt: T): T;
   /** Resolves when all that this node has written may be revealed. Undefined if it may be now. */

@@ -34,7 +34,7 @@ export function openGate(kv: LocalKv): Gate {
   return {
     isOpen: true,
     local,
-    confirming: (_, run) => run(),
+    pass: (_, run) => run(),
     withCopies: (receipt) => receipt,
     confirmed: () => undefined,
     claim: () => undefined,

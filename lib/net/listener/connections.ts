@@ -49,7 +49,7 @@ class Connection implements Watched {
 
   wait(): Wait {
     const { response } = this;
-    // Bodies are written in chunks with backpressure (api/http/exchange/response.ts), so this grows while the client reads.
+    // Bodies are written in chunks with backpressure (api/http/io/response.ts), so this grows while the client reads.
     const progress = this.#socket.bytesWritten;
     if (response === undefined) return { reason: "request", progress };
     if (response.waitsForEvents === true && this.#socket.writableLength === 0) return { reason: "nothing", progress };

@@ -20,7 +20,7 @@ import { REPORT_BYTES_MAX } from "../../core/wire/extras.ts";
 import { DEFAULT_HOSTNAME } from "../../net/listener/server.ts";
 import type { Publish } from "../bulletin.ts";
 import { membersMetIn } from "../members-file.ts";
-import type { Group } from "../members.ts";
+import type { Group } from "../membership-operations.ts";
 import type { NodePart } from "../parts.ts";
 import { etcdCertificateWarnings } from "../certificate.ts";
 import { agreementMetrics } from "./metrics.ts";

@@ -52,7 +52,7 @@ export class Holder {
     const run = () => this.#run(call, client) as Promise<ResultOf<C>>;
     const { gate } = this.#node!.keyspace;
     if (call.method === "hand-over") return run();
-    const result = await gate.confirming(isWrite(call) ? client : "read", run);
+    const result = await gate.pass(isWrite(call) ? client : "read", run);
     return call.method === "write" ? gate.withCopies(result as ResultOf<C> & { readonly copies: number }) : result;
   }
 

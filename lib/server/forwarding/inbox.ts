@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import { CommandError, NULL_ARRAY } from "../../api/commands/reply.ts";
 import { decodeForwardedReply } from "../../api/commands/routing/forwarded.ts";
-import type { Gate } from "../../api/http/app.ts";
+import type { StartupGate } from "../../api/http/app.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Requester } from "../../core/interface/requester.ts";
 import type { Log } from "../../core/ports.ts";
@@ -17,7 +17,7 @@ export interface InboxDeps {
   readonly holder: Holder;
   readonly id: () => string;
   readonly clientAddress: ClientAddress;
-  readonly gate: Pick<Gate, "isOpen">;
+  readonly gate: Pick<StartupGate, "isOpen">;
   /** Whether the storage has failed. Another holder can still accept writes. */
   readonly hasFailed: () => boolean;
   readonly log: Log;

@@ -16,8 +16,9 @@ export class RingRouter implements KeyRouter {
   readonly #stores: PartitionStores;
   readonly #servers: RingServers;
   readonly #watches = new Set<RingWatch>();
-  /** By the number of partitions, which a node without data may still change, and by partition. */
-  readonly #byPartition: (Source | undefined)[][] = [];
+  readonly #byPartition = new Map<Partition, Source>();
+  /** The number of partitions that those sources were made for. A node without data may still change it. */
+  #total = 0;
   /** The sources of the last list. A pager recognises them, and keeps what they have sent. */
   #listed = new Map<string, Source>();
 
@@ -33,8 +34,9 @@ export class RingRouter implements KeyRouter {
   route(key: string): Source | undefined {
     const partition = this.#stores.partitionOf(keyToBytes(key));
     if (this.#servers.isLocal(partition)) return undefined;
-    const total = this.#stores.partitions;
-    return ((this.#byPartition[total] ??= [])[partition] ??= this.#sourceOf([partition]));
+    if (this.#total !== this.#stores.partitions) this.#byPartition.clear();
+    this.#total = this.#stores.partitions;
+    return this.#byPartition.getOrInsertComputed(partition, () => this.#sourceOf([partition]));
   }
 
   sources(prefix: string): readonly Source[] {

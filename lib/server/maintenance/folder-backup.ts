@@ -11,7 +11,7 @@ import { openStore } from "../../core/store/store-open.ts";
 import type { BackedUpMember } from "../../core/wire/member-gossip.ts";
 import { createSystemRandom } from "../../runtime/random.ts";
 import { backupOf } from "../../storage/backup/backup.ts";
-import { readRestoredMembers } from "../../storage/backup/members.ts";
+import { readRestoredMembers } from "../../storage/backup/named-nodes.ts";
 import { withCopies } from "../../storage/backup/online-copy.ts";
 import { rescueFolder } from "../../storage/backup/rescue.ts";
 import { openLmdbStorage } from "../../storage/lmdb/lmdb.ts";

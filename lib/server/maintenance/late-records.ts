@@ -9,7 +9,7 @@
 import type { KvStores } from "../../cluster/kv/kv-stores.ts";
 import { groupOf } from "../../core/collections/groups/group.ts";
 import type { Found } from "../../core/collections/groups/late.ts";
-import { writeOf, type Late } from "../../core/collections/groups/members.ts";
+import { writeOf, type Late } from "../../core/collections/groups/group-members.ts";
 import { keyFromBytes } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { CollectionError, type Collection } from "../../core/interface/collections.ts";

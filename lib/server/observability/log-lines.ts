@@ -7,8 +7,8 @@ import type { LogLevel } from "../../core/ports.ts";
 import type { ScrubReport } from "../../core/interface/status.ts";
 import { isAtBroker } from "../../net/mqtt/broker-address.ts";
 import { aloneText, keptText, refusedText } from "./attention.ts";
-import { lineOfPrimary } from "./primary.ts";
-import { LEAVE_FAILURE_MESSAGES } from "../members.ts";
+import { lineOfPrimary } from "./primary-reports.ts";
+import { LEAVE_FAILURE_MESSAGES } from "../membership-operations.ts";
 
 export interface Line {
   readonly level: LogLevel;

@@ -1,4 +1,7 @@
-/** On a primary, holds back every result until the followers have all that it could have seen. So the next primary contradicts no reply. */
+/**
+ * On a primary, holds back every result until it is confirmed: a follower, or a majority of the voters, has all writes that it could have
+ * seen. So the next primary contradicts no reply. A request passes the gate by running at once, and then waiting for that.
+ */
 import { LARGE_COLLECTION_BYTES } from "../../core/interface/collections.ts";
 import type { KvListing, KvListOptions, KvValue } from "../../core/interface/kv.ts";
 import type { LocalKv } from "../../core/interface/operation.ts";
@@ -16,26 +19,33 @@ interface Role {
   readonly source: Source;
 }
 
-/** `keep` copies the parts of a result that later writes would change. */
-type Confirming = <T>(writer: Requester | "read", run: () => MaybePromise<T>, keep?: (result: T) => T) => MaybePromise<T>;
+/** `keep` copies the parts of a result that later writes would change while it waits. */
+type Pass = <T>(writer: Requester | "read", run: () => MaybePromise<T>, keep?: (result: T) => T) => MaybePromise<T>;
 
 export function primaryGate(kv: LocalKv, primary: Primary, role: Role): Gate {
-  const confirming: Confirming = (writer, run, keep) => {
-    const start = () => (role.isServing ? runConfirmed(primary, writer !== "read", run, keep) : Promise.reject(notPrimary()));
-    const admitted = writer === "read" || !role.isServing ? undefined : writer.admitWrite();
-    return admitted === undefined ? start() : admitted.then(start);
+  const pass: Pass = (writer, run, keep) => {
+    if (!role.isServing) return Promise.reject(notPrimary());
+    if (writer === "read") return runConfirmed(primary, false, run, keep);
+    const admitted = writer.admitWrite();
+    if (admitted === undefined) return runConfirmed(primary, true, run, keep);
+    // The role may move while the write waits for its admission.
+    return admitted.then(() => (role.isServing ? runConfirmed(primary, true, run, keep) : Promise.reject(notPrimary())));
   };
   const confirmed = () => (role.ownTerm === undefined ? undefined : primary.confirmed(role.ownTerm));
   // A receipt computes its tokens on demand, so it cannot be spread.
   const withCopies: Gate["withCopies"] = (receipt) => Object.assign(receipt, { copies: Math.max(receipt.copies, primary.copies) });
-  const local = confirmedSource(localSource(kv), confirming, withCopies);
+  const local = gatedSource(localSource(kv), pass, withCopies);
   return {
-    ...{ isOpen: false, local, confirming, withCopies, confirmed },
+    isOpen: false,
+    local,
+    pass,
+    withCopies,
+    confirmed,
     claim: () => (primary.current === undefined ? "" : `${primary.current.term}:${primary.current.id}`),
     keyless: () => (role.isServing ? local : role.source),
     watch(prefix, watcher) {
       const onOutage = (why: string | undefined) => watcher.onOutage?.(why === undefined ? undefined : { why, affects: () => true });
-      const stops = [watchConfirmed(kv, confirmed, prefix, watcher), followCutOff(primary, onOutage)];
+      const stops = [gatedWatch(kv, confirmed, prefix, watcher), followCutOff(primary, onOutage)];
       if (primary.whyCutOff !== undefined) onOutage(refusalOf(primary));
       return () => stops.forEach((stop) => stop());
     },
@@ -74,8 +84,8 @@ function keepListing({ omitsMembers }: KvListOptions): (page: KvListing) => KvLi
   return (page) => keepPage({ ...page, entries: page.entries.map(({ key, value }) => ({ key, value: keepValue(value) })) });
 }
 
-function confirmedSource(local: Source, confirming: Confirming, withCopies: Gate["withCopies"]): Source {
-  const read = <T>(run: () => MaybePromise<T>, keep?: (result: T) => T): MaybePromise<T> => confirming("read", run, keep);
+function gatedSource(local: Source, pass: Pass, withCopies: Gate["withCopies"]): Source {
+  const read = <T>(run: () => MaybePromise<T>, keep?: (result: T) => T): MaybePromise<T> => pass("read", run, keep);
   const keepValues = (values: readonly (KvValue | undefined)[]) => values.map((value) => value && keepValue(value));
   const keepSnapshot = (snapshot: RemoteSnapshot): RemoteSnapshot => ({
     ...snapshot,
@@ -84,8 +94,7 @@ function confirmedSource(local: Source, confirming: Confirming, withCopies: Gate
   });
   return {
     read: async (keys, options) => read(() => local.read(keys, options), keepSnapshot),
-    write: async (operations, options) =>
-      withCopies(await confirming(options?.client ?? THIS_PROCESS, () => local.write(operations, options))),
+    write: async (operations, options) => withCopies(await pass(options?.client ?? THIS_PROCESS, () => local.write(operations, options))),
     list: (options) => read(() => local.list(options), keepListing(options)),
     count: (options) => read(() => local.count(options)),
     conflicts: (options) => read(() => local.conflicts(options), keepListing(options)),
@@ -98,25 +107,22 @@ function confirmedSource(local: Source, confirming: Confirming, withCopies: Gate
  * Passes on the changes of this node's copy, in order. Those of a follower are on two nodes already, so a watch stays on its node when the
  * role moves. A change that a deposed primary could not confirm becomes a gap.
  */
-function watchConfirmed(kv: LocalKv, confirmedSoFar: Gate["confirmed"], prefix: string, watcher: KeyWatcher): () => void {
+function gatedWatch(kv: LocalKv, confirmed: Gate["confirmed"], prefix: string, watcher: KeyWatcher): () => void {
+  /** The last event that waits. Resolves with whether it may be revealed. */
   let last: Promise<boolean> | undefined;
   let isStopped = false;
   const stop = kv.watch(prefix, (event) => {
     if (isStopped) return;
-    const confirmed = confirmedSoFar();
-    if (confirmed === undefined && last === undefined) return watcher.onEvent(event);
+    const wait = confirmed();
+    if (wait === undefined && last === undefined) return watcher.onEvent(event);
     const kept = { ...event, value: event.value && keepValue(event.value) };
-    const outcome =
-      confirmed?.then(
-        () => true,
-        () => false,
-      ) ?? true;
+    const outcome = wait === undefined ? true : succeeds(wait);
     const turn = Promise.resolve(last).then(() => outcome);
     last = turn;
-    void turn.then((isConfirmed) => {
+    void turn.then((mayReveal) => {
       if (last === turn) last = undefined;
       if (isStopped) return;
-      if (isConfirmed) watcher.onEvent(kept);
+      if (mayReveal) watcher.onEvent(kept);
       else watcher.onGap();
     });
   });
@@ -124,4 +130,11 @@ function watchConfirmed(kv: LocalKv, confirmedSoFar: Gate["confirmed"], prefix: 
     isStopped = true;
     stop();
   };
+}
+
+function succeeds(promise: Promise<void>): Promise<boolean> {
+  return promise.then(
+    () => true,
+    () => false,
+  );
 }

@@ -12,7 +12,7 @@ import { generateFaults } from "./faults.ts";
 import { generateLeaves, hasLeaves } from "./leaves.ts";
 import { hasLongAbsence, LOSSLESS_FAULTS, LOSSLESS_RING_FAULTS, withLongAbsence } from "./long-absence.ts";
 import { hasPowerCuts, powerCutsSizeOf, withPowerCuts } from "./power-cuts.ts";
-import { generateFailures } from "./primary.ts";
+import { generateFailures } from "./role-failures.ts";
 import { hasReboots, rebootsSizeOf, withReboots } from "./reboots.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
 import { hasShops, shopsSizeOf, withShops } from "./shops.ts";

@@ -1,7 +1,7 @@
 /** Plans a cluster with voters. One seed in four has single failures, and the others any number of faults at once. */
 import { FAULT_NAMES, type FaultName, type Plan, type PlannedFailure, type PlannedFault, type VoterLimits } from "../plan.ts";
 import { Prng } from "../prng.ts";
-import { generateFailuresOf } from "./primary.ts";
+import { generateFailuresOf } from "./role-failures.ts";
 
 /** Voters connect to each other directly, cannot leave or be forgotten, and do not run on copies of one folder. */
 const EXCLUDED: readonly FaultName[] = [

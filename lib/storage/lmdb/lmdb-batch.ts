@@ -3,14 +3,13 @@
  *
  * With a buffer, a key string and a native checksum for each row, a SET takes 14 % more CPU time on three nodes.
  */
-import type { StorageKey } from "../../core/ports.ts";
 import { ROW_HEAD_BYTES, type RowPack } from "../../core/rows/row-pack.ts";
 import { CHECKSUM_BYTES, recordBytes, sealPack } from "./record.ts";
 
-/** An open write transaction. */
+/** An open write transaction. The key encoder in lmdb.ts copies a key straight from its pack. */
 export interface Puts {
-  put(key: StorageKey, records: Uint8Array): unknown;
-  remove(key: StorageKey): unknown;
+  put(key: PackedKey, records: Uint8Array): unknown;
+  remove(key: PackedKey): unknown;
 }
 
 export interface SealedBatch {
@@ -45,12 +44,12 @@ export function sealBatch(pack: RowPack): SealedBatch {
 }
 
 export function putAll(database: Puts, { pack, records }: SealedBatch): void {
-  const packed: PackedKey = { bytes: pack.memory.bytes, at: 0, length: 0 };
-  const key = packed as unknown as StorageKey;
+  const key: PackedKey = { bytes: pack.memory.bytes, at: 0, length: 0 };
   for (let row = 0; row < pack.end; row = pack.after(row)) {
-    packed.at = row + ROW_HEAD_BYTES;
-    packed.length = pack.keyBytes(row);
-    if (pack.valueBytes(row) < 0) void database.remove(key);
-    else void database.put(key, records.subarray(pack.valueAt(row) - CHECKSUM_BYTES, pack.after(row)));
+    key.at = row + ROW_HEAD_BYTES;
+    key.length = pack.keyBytes(row);
+    // The records have the pack's offsets, with each checksum written over the bytes before its value.
+    if (pack.valueBytes(row) >= 0) database.put(key, records.subarray(pack.valueAt(row) - CHECKSUM_BYTES, pack.after(row)));
+    else database.remove(key);
   }
 }

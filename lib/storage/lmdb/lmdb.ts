@@ -4,7 +4,7 @@
  * LMDB is a memory-mapped, copy-on-write B-tree. A crash leaves the last complete transaction, and opening takes constant time.
  *
  * - `overlappingSync` is off. With it, a batch is visible before it is durable, and writes hang after a full disk.
- * - Each batch is one transaction on lmdb's writer thread. The rows are translated first (lean/lean-storage.ts), one batch at a time.
+ * - Each batch is one transaction on lmdb's writer thread. The rows are translated first (row-format/translated-storage.ts), one batch at a time.
  * - Reads use a snapshot that advances just before a write resolves, so they see only durable data. It pins no extra pages, because a
  *   transaction cannot reuse the pages that its predecessor freed anyway.
  * - The snapshot also locks the folder. It appears in LMDB's shared reader table, from which dead processes are cleared, so the lock cannot
@@ -23,8 +23,8 @@ import { createCompactable, type CompactableStorage, type LmdbHandle, type Searc
 import { lockedFolder, storageError } from "../failure.ts";
 import { openFolder } from "../folder.ts";
 import { checkFreeSpace } from "./free-space.ts";
-import { largeRecords, putAll, recordsBytes, sealBatch, type PackedKey, type SealedBatch } from "./lmdb-batch.ts";
-import { LeanStorage } from "../lean/lean-storage.ts";
+import { largeRecords, putAll, recordsBytes, sealBatch, type PackedKey, type Puts, type SealedBatch } from "./lmdb-batch.ts";
+import { TranslatedStorage } from "../row-format/translated-storage.ts";
 import { nextRound } from "../next-round.ts";
 import { DATA_FILE, recordStop } from "./probe.ts";
 import { MAP_BYTES } from "./probe-child.ts";
@@ -35,7 +35,7 @@ import { probeOrRemake } from "./unfinished.ts";
 export interface LmdbStorageOptions {
   /** Created if missing. Must be on a local disk: LMDB's locks and memory map do not work on network file systems. */
   readonly folder: string;
-  /** The folder is new, and is filled in key order (lean/lean-storage.ts). */
+  /** The folder is new, and is filled in key order (row-format/translated-storage.ts). */
   readonly isLoading?: boolean;
 }
 
@@ -95,7 +95,7 @@ export async function openLmdbStorage({ folder, isLoading }: LmdbStorageOptions)
     throw storageError(folder, error);
   });
   const searches: Searches = { areChecked: () => true };
-  const openLmdb = (path: string, isNew?: boolean): Promise<LmdbHandle> => openLean(path, searches, isNew);
+  const openLmdb = (path: string, isNew?: boolean): Promise<LmdbHandle> => openTranslated(path, searches, isNew);
   let lmdb: LmdbHandle | undefined;
   try {
     await probeOrRemake(home.path, home.fresh);
@@ -113,10 +113,10 @@ export async function openLmdbStorage({ folder, isLoading }: LmdbStorageOptions)
   }
 }
 
-async function openLean(path: string, searches: Searches, isLoading = false): Promise<LmdbHandle> {
+async function openTranslated(path: string, searches: Searches, isLoading = false): Promise<LmdbHandle> {
   const file = await openLmdbFile(path, searches);
   try {
-    return Object.assign(new LeanStorage(file, isLoading), { isDamaged: file.isDamaged, stored: file });
+    return Object.assign(new TranslatedStorage(file, isLoading), { isDamaged: file.isDamaged, stored: file });
   } catch (error) {
     await file.close();
     throw error;
@@ -304,7 +304,8 @@ function countRows(database: Database, transaction: Snapshot, from: StorageKey, 
 /** Resolves when the batch is durable. */
 async function commit(database: Database, sealed: SealedBatch): Promise<void> {
   try {
-    await database.batch(() => putAll(database, sealed));
+    // lmdb's types do not know that our key encoder takes more than strings.
+    await database.batch(() => putAll(database as unknown as Puts, sealed));
   } catch (error) {
     throw await reasonOf(error);
   }

@@ -1,6 +1,6 @@
 /**
  * Up to 0.3.0, the data file's index had one row for each dot. A compaction copies those rows into a new file, which groups them in blocks
- * (../lean/index-block.ts). Converting in place would need less room, but a kill would leave a mixture that 0.13.0 misreads.
+ * (../row-format/index-block.ts). Converting in place would need less room, but a kill would leave a mixture that 0.13.0 misreads.
  */
 import { ENTRY, INDEX, prefixEnd } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -10,9 +10,9 @@ import type { Storage, StorageKey } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { pageOf, rowsIn, type Row } from "../../core/rows/walk.ts";
 import { damagedStore } from "../failure.ts";
-import { isBlockKey, isIndexKey } from "../lean/index-block.ts";
-import { recordOf } from "../lean/lean-entry.ts";
-import { isOriginKey, Origins } from "../lean/origins.ts";
+import { isBlockKey, isIndexKey } from "../row-format/index-block.ts";
+import { recordOf } from "../row-format/short-entry.ts";
+import { isOriginKey, Origins } from "../row-format/origins.ts";
 import type { CompactableStorage } from "../lmdb/compaction.ts";
 
 export async function groupIndex(file: CompactableStorage, folder: string, onRewrite: () => void): Promise<void> {
@@ -39,7 +39,7 @@ function hasRowPerDot(stored: Storage): boolean {
   return false;
 }
 
-/** 0.4.0 to 0.13.0 wrote lean entries beside the old index, until their own conversion had succeeded. */
+/** 0.4.0 to 0.13.0 wrote short entries beside the old index, until their own conversion had succeeded. */
 function withWholeEntries(stored: Storage): Storage {
   const origins = new Origins(stored, false);
   function* rows(from: StorageKey, to: StorageKey, wanted: () => number): Generator<Row> {

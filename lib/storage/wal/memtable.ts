@@ -10,7 +10,7 @@ import { allPartitions, PARTITIONS_MAX } from "../../core/partitions/slots.ts";
 import type { StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
 import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
-import { isIndexKey, isIndexRow } from "../lean/index-block.ts";
+import { isIndexKey, isIndexRow } from "../row-format/index-block.ts";
 import { IndexRows } from "./index-rows.ts";
 import { RowOrder } from "./row-order.ts";
 

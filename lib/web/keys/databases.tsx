@@ -1,9 +1,9 @@
 /** The selector of the Redis database, with the number of keys in each. */
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { count, plural } from "../format.ts";
 import { hrefOf } from "../hooks.tsx";
 import { jsonOf, type ApiClient } from "../request.ts";
 import { createThrottle } from "./throttle.ts";
+import { count, plural } from "../../client/doctor/wording.ts";
 
 const DATABASES = Array.from({ length: 16 }, (_, db) => db);
 

@@ -1,7 +1,7 @@
 /** The consumer groups of a stream, as a table. */
-import { count } from "../format.ts";
 import type { ConsumerGroup } from "./key-state.ts";
-import { cellText } from "./members.ts";
+import { cellText } from "./member-requests.ts";
+import { count } from "../../client/doctor/wording.ts";
 
 const COLUMNS: readonly (readonly [title: string, textOf: (group: ConsumerGroup) => string])[] = [
   ["Group", ({ name }) => cellText(name)],

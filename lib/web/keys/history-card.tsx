@@ -1,9 +1,10 @@
 /** Draws a key's write history, and lists the nodes that currently differ on it. */
 import { useRef } from "preact/hooks";
 import { useWidth } from "../hooks.tsx";
-import { brief, clockTime, fromDifference, listed, oneLine } from "../format.ts";
+import { brief, fromDifference, oneLine } from "../format.ts";
 import type { Why } from "./key-state.ts";
 import { drawingOf, type Drawing, type DrawnWrite } from "./history.ts";
+import { clockTime, listed } from "../../client/doctor/wording.ts";
 
 /** SVG units per rem, so that the graph scales with the page's font size. */
 const REM = 16;

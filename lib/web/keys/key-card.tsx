@@ -3,19 +3,19 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { withQuery, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 import { hrefOf, useNow } from "../hooks.tsx";
 import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
-import { keyText, plural, size } from "../format.ts";
 import { mayDiscard } from "../unsaved.tsx";
 import { Editor } from "./editor.tsx";
 import { hasPath, JSON_TYPE, pathOf, putOf, readKeyState, type KeyHead, type KeyRef, type KeyState, type Why } from "./key-state.ts";
 import { isCollection } from "./key-types.ts";
 import { GroupsView } from "./groups-view.tsx";
 import { HistoryCard } from "./history-card.tsx";
-import { cellText, mayHaveFieldTtls, SHAPES } from "./members.ts";
+import { cellText, mayHaveFieldTtls, SHAPES } from "./member-requests.ts";
 import { MembersView } from "./members-view.tsx";
 import { SiblingsView, type SiblingsViewProps } from "./siblings-view.tsx";
 import { useKey, WHOLE_MEMBERS_MAX } from "./use-key.tsx";
 import { BitmapView, ValueView } from "./value-view.tsx";
 import { fineDurationText } from "../../core/durations.ts";
+import { keyText, plural, size } from "../../client/doctor/wording.ts";
 
 export interface KeyCardProps {
   readonly client: ApiClient;

@@ -6,10 +6,10 @@
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { remPx, useNow } from "../hooks.tsx";
-import { count, keyText } from "../format.ts";
 import type { KeyList } from "./key-list.ts";
 import type { Row } from "./rows.ts";
 import { fineDurationText } from "../../core/durations.ts";
+import { count, keyText } from "../../client/doctor/wording.ts";
 
 /** The row height. It must match style.css. */
 const ROW_REM = 2;

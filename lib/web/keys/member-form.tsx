@@ -7,7 +7,7 @@ import { markUnsaved } from "../unsaved.tsx";
 import { withLineEndsOf } from "./editor.tsx";
 import type { KeyRef } from "./key-state.ts";
 import type { CollectionType } from "./key-types.ts";
-import { changeOf, SHAPES, type Member, type MemberChange } from "./members.ts";
+import { changeOf, SHAPES, type Member, type MemberChange } from "./member-requests.ts";
 
 export interface MemberFormProps {
   readonly client: ApiClient;

@@ -1,7 +1,6 @@
 /** A collection as a table. Only one page is loaded at a time, so the size of the collection does not matter. */
 import { useEffect, useState } from "preact/hooks";
 import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
-import { count, plural } from "../format.ts";
 import { useNow, useRetries, useSettled } from "../hooks.tsx";
 import type { ApiClient, ApiFailure, ApiRequest } from "../request.ts";
 import { mayDiscard } from "../unsaved.tsx";
@@ -21,8 +20,9 @@ import {
   type MemberChange,
   type MemberPage,
   type MemberQuery,
-} from "./members.ts";
+} from "./member-requests.ts";
 import { fineDurationText } from "../../core/durations.ts";
+import { count, plural } from "../../client/doctor/wording.ts";
 
 export interface MembersViewProps {
   readonly client: ApiClient;

@@ -2,12 +2,12 @@
 import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl, isSecondClick } from "../components.tsx";
-import { clockTime } from "../format.ts";
 import { useAction } from "../hooks.tsx";
 import { differencesIn, type Piece } from "./difference.ts";
 import { putOf, type KeyState, type Value } from "./key-state.ts";
 import { prettyIfJson } from "./json-format.ts";
 import { ValueView } from "./value-view.tsx";
+import { clockTime } from "../../client/doctor/wording.ts";
 
 /** Longer values are not diffed, because it would take too long. */
 const COMPARED_CHARS_MAX = 20_000;

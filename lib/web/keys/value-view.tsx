@@ -1,8 +1,8 @@
 /** Displays a value as formatted JSON, text, an image, a hex dump or a bitmap. A value is never interpreted as HTML. */
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { count, rangesText, size } from "../format.ts";
 import { JSON_TYPE, type Value } from "./key-state.ts";
 import { prettyIfJson } from "./json-format.ts";
+import { count, rangesText, size } from "../../client/doctor/wording.ts";
 
 /** Longer text makes the page slow. The editor still has all of it. */
 const SHOWN_CHARS_MAX = 50_000;

@@ -1,7 +1,7 @@
 /** A timeline for each peer that shows when it was in sync during the last hour. States differ in pattern as well as colour. */
-import { nameOf, type Cluster, type Span } from "../status.ts";
-import { clockTime } from "../format.ts";
+import { nameOf, type Cluster, type Span } from "../../client/doctor/cluster-status.ts";
 import { fineDurationText } from "../../core/durations.ts";
+import { clockTime } from "../../client/doctor/wording.ts";
 
 /** The minimum time range. A one-hour scale would show nothing for a new cluster. */
 const SHORTEST_MS = 300_000;

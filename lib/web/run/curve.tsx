@@ -1,6 +1,6 @@
 /** A sparkline with its current value. Hovering shows the value at that time. */
 import { useState } from "preact/hooks";
-import { clockTime } from "../format.ts";
+import { clockTime } from "../../client/doctor/wording.ts";
 
 export interface CurvePoint {
   readonly atMs: number;

@@ -3,9 +3,9 @@ import { useState } from "preact/hooks";
 import { jsonOf, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 import { hrefOf } from "../hooks.tsx";
 import { Curl, ErrorMessage } from "../components.tsx";
-import type { Cluster } from "../status.ts";
-import { plural, keyText } from "../format.ts";
-import { findingsIn } from "./findings.ts";
+import type { Cluster } from "../../client/doctor/cluster-status.ts";
+import { findingsIn } from "../../client/doctor/findings.ts";
+import { plural, keyText } from "../../client/doctor/wording.ts";
 
 export function FindingsCard({ client, cluster }: { readonly client: ApiClient; readonly cluster: Cluster }) {
   const findings = findingsIn(cluster);

@@ -1,6 +1,6 @@
 /** The etcd group that holds the agreed keys, as the queried node sees it. */
-import type { Cluster } from "../status.ts";
-import { groupSummary, memberState } from "./verdict.ts";
+import type { Cluster } from "../../client/doctor/cluster-status.ts";
+import { groupSummary, memberState } from "../../client/doctor/verdict.ts";
 
 export function GroupCard({ cluster }: { readonly cluster: Cluster }) {
   const group = cluster.nodes[0]?.status?.agreement;

@@ -1,12 +1,12 @@
 /** The table of nodes. On a narrow screen, each row becomes a block with labelled figures. */
 import { HashBadge } from "../components.tsx";
 import { fingerprintsOf } from "../fingerprint.ts";
-import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
-import { count, plural } from "../format.ts";
-import { primariesIn } from "./primary.ts";
+import { nameOf, type Cluster, type ClusterNode } from "../../client/doctor/cluster-status.ts";
+import { primariesIn } from "../../client/doctor/primary-findings.ts";
 import type { Rate } from "./rates.tsx";
-import { isUp, mayBeCutOff } from "./verdict.ts";
+import { isUp, mayBeCutOff } from "../../client/doctor/verdict.ts";
 import { fineDurationText } from "../../core/durations.ts";
+import { count, plural } from "../../client/doctor/wording.ts";
 
 const STATES = { up: "up", slow: "slow", down: "down", unknown: "no response yet" };
 

@@ -1,6 +1,6 @@
 /** Computes requests per second from the nodes' counters in consecutive polls. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Cluster } from "../status.ts";
+import type { Cluster } from "../../client/doctor/cluster-status.ts";
 
 export interface Rate {
   readonly atMs: number;

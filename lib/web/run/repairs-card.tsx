@@ -1,7 +1,7 @@
 /** Lists the repairs of the last hour on all nodes, with their causes. Running repairs come first. */
-import { nameOf, type Cluster, type Repair } from "../status.ts";
-import { clockTime, count, size } from "../format.ts";
+import { nameOf, type Cluster, type Repair } from "../../client/doctor/cluster-status.ts";
 import { fineDurationText } from "../../core/durations.ts";
+import { clockTime, count, size } from "../../client/doctor/wording.ts";
 
 const SHOWN_MAX = 20;
 

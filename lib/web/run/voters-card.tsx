@@ -1,7 +1,7 @@
 /** The voters, as the primary sees them, or else the queried node. */
-import type { Cluster } from "../status.ts";
-import { primaryReportOf } from "./primary.ts";
-import { pendingText, troubleOf, votersSummary } from "./voters.ts";
+import type { Cluster } from "../../client/doctor/cluster-status.ts";
+import { primaryReportOf } from "../../client/doctor/primary-findings.ts";
+import { pendingText, troubleOf, votersSummary } from "../../client/doctor/voter-findings.ts";
 
 const STATES = { counts: ["ok", "counts"], joining: ["warn", "catching up"], down: ["bad", "out of reach"] };
 

@@ -1,6 +1,6 @@
 /** The zones of a ring, and the partitions that the loss of each would take out, as the queried node sees them. */
-import { count, listed, plural, rangesText } from "../format.ts";
-import type { Cluster } from "../status.ts";
+import type { Cluster } from "../../client/doctor/cluster-status.ts";
+import { count, listed, plural, rangesText } from "../../client/doctor/wording.ts";
 
 export function ZonesCard({ cluster }: { readonly cluster: Cluster }) {
   const { zones, nodesWithoutZone = [], total = 0 } = cluster.nodes[0]?.status?.partitions ?? {};

@@ -1,7 +1,8 @@
 /** Agreed keys and their etcd group in the story. The members of etcd talk on connections of their own, so no messages are shown. */
-import { brief, briefKey, listed } from "../format.ts";
+import { brief, briefKey } from "../format.ts";
 import { versionOf, nodeIn, type ClusterSnapshot, type Group, type NodeSnapshot } from "./cluster.ts";
 import type { Step, StepDescription } from "./step.ts";
+import { listed } from "../../client/doctor/wording.ts";
 
 /** Undefined without agreement. The report of a running node is preferred, because the others are out of date. */
 export function groupOf({ nodes }: ClusterSnapshot): Group | undefined {

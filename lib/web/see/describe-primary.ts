@@ -1,7 +1,7 @@
 /** Describes what a primary adds to the steps of describe.ts: forwarding, the wait for copies, and splits. */
-import { listed } from "../format.ts";
 import { nodeIn, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
 import type { Step, StepDescription } from "./step.ts";
+import { listed } from "../../client/doctor/wording.ts";
 
 /** The running nodes that take themselves for the primary. */
 function primariesOf({ nodes }: ClusterSnapshot): string[] {

@@ -1,8 +1,9 @@
 /** Describes the steps of a partitioned cluster, where they differ from those of full replication (describe.ts). */
-import { briefKey, listed, plural } from "../format.ts";
+import { briefKey } from "../format.ts";
 import { agree, holdersOf, nodeIn, type ClusterSnapshot } from "./cluster.ts";
 import type { StepDescription } from "./step.ts";
 import { namesIn, writerOf, type Step } from "./story.ts";
+import { listed, plural } from "../../client/doctor/wording.ts";
 
 export function describeInRing(step: Step): Partial<StepDescription> {
   const { kind, data, after } = step;

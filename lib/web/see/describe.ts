@@ -1,5 +1,5 @@
 /** Describes each step for beginners: one sentence for what happened, and one for why. */
-import { brief, briefKey, fromDifference, listed } from "../format.ts";
+import { brief, briefKey, fromDifference } from "../format.ts";
 import { describeInGroup, groupOf } from "./agreed.ts";
 import { describeReply, describeTakeover } from "./describe-primary.ts";
 import { describeInRing } from "./describe-ring.ts";
@@ -17,6 +17,7 @@ import {
 } from "./cluster.ts";
 import type { StepDescription } from "./step.ts";
 import { commonEndOf, linksChangedIn, namesIn, writerOf, type Step } from "./story.ts";
+import { listed } from "../../client/doctor/wording.ts";
 
 export function describeStep(step: Step): StepDescription {
   const group = groupOf(step.after);

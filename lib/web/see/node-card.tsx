@@ -1,12 +1,13 @@
 /** The card for one node: its state, its keys, the writes that it has seen, and its action buttons. */
 import { ConfirmButton, HashBadge } from "../components.tsx";
 import type { Fingerprint } from "../fingerprint.ts";
-import { count, fromDifference, keyText, plural } from "../format.ts";
+import { fromDifference } from "../format.ts";
 import { isCutOff, linksOf, textsOf, valueText, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
 import { leaderOf } from "./agreed.ts";
 import { cardLinesOf, isConflict, type CardLine } from "./card-lines.ts";
 import type { Action } from "./guesses.ts";
 import { PartitionStrip } from "./partitions.tsx";
+import { count, keyText, plural } from "../../client/doctor/wording.ts";
 
 /** A card with a longer name gets smaller type, in which names have room for NAME_CHARS_MAX. */
 const SHORT_NAME_CHARS = 12;

@@ -1,6 +1,6 @@
 /** Draws a node's partitions: as a strip on its card, and as a ring in place of its fingerprint. A partition has the same place on all nodes. */
-import { count, plural } from "../format.ts";
 import type { Copy, NodeSnapshot } from "./cluster.ts";
+import { count, plural } from "../../client/doctor/wording.ts";
 
 interface PartitionsProps {
   readonly node: NodeSnapshot;

@@ -4,9 +4,9 @@
  * In reality each partition goes through these phases on its own, so dozens of them overlap. The steps are therefore derived from two
  * states, the one before the first change and the latest, and are replaced with each report.
  */
-import { plural } from "../format.ts";
 import { copyOf, isReady, nodeIn, type ClusterSnapshot, type Copy, type NodeSnapshot } from "./cluster.ts";
 import type { ClusterEvent, Message, Move, Rebalance, Step, StepKind, Story } from "./step.ts";
+import { plural } from "../../client/doctor/wording.ts";
 
 /** A long rebalancing is told in several rounds. */
 const ROUND_MS = 5_000;

@@ -7,7 +7,6 @@
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import type { ApiClient, ApiFailure } from "../request.ts";
 import { ErrorMessage } from "../components.tsx";
-import { plural, sentence } from "../format.ts";
 import { guessFor, type Action, type Guess } from "./guesses.ts";
 import { GuessCard } from "./guess-card.tsx";
 import { describeStep } from "./describe.ts";
@@ -18,6 +17,7 @@ import { usePlayer, type Player } from "./player.tsx";
 import { Timeline } from "./timeline.tsx";
 import { useStory } from "./use-story.tsx";
 import { WriteCard } from "./write-card.tsx";
+import { plural, sentence } from "../../client/doctor/wording.ts";
 
 export interface SeeViewProps {
   /** The client for `concord up`. */

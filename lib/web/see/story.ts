@@ -8,11 +8,11 @@
  * A repair enters the story only when its response changes something, and then as a whole: ping, request, response. So the order is always
  * causal, and a ping that merely crosses a write is no step.
  */
-import { keyText } from "../format.ts";
 import { agreedKindOf } from "./agreed.ts";
 import { agree, copyOf, haveSameData, isReady, nodeIn, versionAt, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
 import { hasMoved, sourceKey, withRebalance } from "./rebalance.ts";
 import type { ClusterEvent, ClusterEventData, Message, Step, StepKind, Story } from "./step.ts";
+import { keyText } from "../../client/doctor/wording.ts";
 
 export type { ClusterEvent, Message, Step, Story };
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import * as fc from "fast-check";
-import { STREAM_LIMITS } from "../../../lib/api/http/exchange/event-stream.ts";
+import { STREAM_LIMITS } from "../../../lib/api/http/io/event-stream.ts";
 import { unreadMessageBytes } from "../../../lib/runtime/fan-out.ts";
 import { FAN_OUT } from "../../../lib/runtime/fan-out/limits.ts";
 import type { Law } from "../../core/collections/schedule-laws.ts";

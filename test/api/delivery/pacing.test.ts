@@ -2,7 +2,7 @@
 import { setImmediate as nextIteration } from "node:timers/promises";
 import test from "ava";
 import { createChannels, type Channels } from "../../../lib/api/commands/pubsub/channels.ts";
-import { STREAM_LIMITS } from "../../../lib/api/http/exchange/event-stream.ts";
+import { STREAM_LIMITS } from "../../../lib/api/http/io/event-stream.ts";
 import { distribute, Inbox, unreadMessageBytes } from "../../../lib/runtime/fan-out.ts";
 import { FAN_OUT } from "../../../lib/runtime/fan-out/limits.ts";
 import { isTurnOver } from "../../../lib/runtime/turns.ts";

@@ -1,7 +1,7 @@
 /** Access control for each route, over real sockets. Remote client addresses are simulated. */
 import test from "ava";
 import { createAccess } from "../../../lib/api/http/access.ts";
-import { createHono } from "../../../lib/api/http/exchange/context.ts";
+import { createHono } from "../../../lib/api/http/io/context.ts";
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { SigningSession, type SignedResponse } from "../../../lib/net/auth/signing-session.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";

@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import type { ExecutionContext } from "ava";
 import { admit } from "../../../lib/api/http/admission.ts";
 import { registerRoutes } from "../../../lib/api/http/app.ts";
-import { createHono, type Handler } from "../../../lib/api/http/exchange/context.ts";
+import { createHono, type Handler } from "../../../lib/api/http/io/context.ts";
 import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import type { FetchApp } from "../../../lib/net/listener/app.ts";
 import { handleRequest } from "../../../lib/net/listener/adapter.ts";

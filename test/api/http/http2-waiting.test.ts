@@ -1,7 +1,7 @@
 /** HTTP/2 requests and gRPC calls beyond `--max-clients` wait for a slot. They are refused only if they take too much memory or none ends. */
 import { constants } from "node:http2";
 import test, { type ExecutionContext } from "ava";
-import { respond } from "../../../lib/api/http/exchange/response.ts";
+import { respond } from "../../../lib/api/http/io/response.ts";
 import { Capacity } from "../../../lib/net/listener/capacity.ts";
 import { WAITING } from "../../../lib/net/listener/http2/waiting.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";

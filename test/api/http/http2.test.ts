@@ -8,7 +8,7 @@ import test, { type ExecutionContext } from "ava";
 import { Capacity } from "../../../lib/net/listener/capacity.ts";
 import { OldRequests } from "../../../lib/net/listener/old-requests.ts";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
-import { json, respond } from "../../../lib/api/http/exchange/response.ts";
+import { json, respond } from "../../../lib/api/http/io/response.ts";
 import { send, type TestRequestOptions } from "../../support/http.ts";
 import { readResponse, connectHttp2 } from "../../support/http2.ts";
 import { longTest } from "../../support/long.ts";

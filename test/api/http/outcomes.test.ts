@@ -1,7 +1,7 @@
 /** An error says that nothing was written only if that is certain. */
 import { EventEmitter } from "node:events";
 import test, { type ExecutionContext } from "ava";
-import { UnreadBudget } from "../../../lib/api/http/exchange/unread-budget.ts";
+import { UnreadBudget } from "../../../lib/api/http/io/unread-budget.ts";
 import { ROUTES } from "../../../lib/api/http/routes.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import { UNREAD_BYTES_MAX } from "../../../lib/core/interface/reply-budget.ts";

@@ -6,7 +6,7 @@ import { text as textOf } from "node:stream/consumers";
 import test, { type ExecutionContext } from "ava";
 import { Capacity } from "../../../lib/net/listener/capacity.ts";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
-import { json } from "../../../lib/api/http/exchange/response.ts";
+import { json } from "../../../lib/api/http/io/response.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { createNode } from "../../../lib/server/embedded.ts";

@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
-import { json } from "../../../lib/api/http/exchange/response.ts";
+import { json } from "../../../lib/api/http/io/response.ts";
 import { Capacity } from "../../../lib/net/listener/capacity.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { send, sendRaw, untilHeadersTimeOut } from "../../support/http.ts";

@@ -2,7 +2,7 @@
 import test from "ava";
 import type { Next } from "hono";
 import { registerRoutes } from "../../../lib/api/http/app.ts";
-import { createHono, keyOf, parseUrl, type HttpContext } from "../../../lib/api/http/exchange/context.ts";
+import { createHono, keyOf, parseUrl, type HttpContext } from "../../../lib/api/http/io/context.ts";
 import { httpErrorOf } from "../../../lib/net/http/errors.ts";
 import { onlyWrites, ROUTES, requiredAccess, type RouteMatch } from "../../../lib/api/http/routes.ts";
 import { send } from "../../support/http.ts";

@@ -5,7 +5,7 @@
 import type { ExecutionContext } from "ava";
 import type { Storage, StorageCount, StoragePage } from "../../../lib/core/ports.ts";
 import { Prng } from "../../../lib/sim/prng.ts";
-import { LeanStorage } from "../../../lib/storage/lean/lean-storage.ts";
+import { TranslatedStorage } from "../../../lib/storage/row-format/translated-storage.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { BLOCKS } from "../../../lib/storage/wal/count-blocks.ts";
 import { Memtable } from "../../../lib/storage/wal/memtable.ts";
@@ -44,7 +44,7 @@ function instrument<T extends object>(target: T, names: readonly (keyof T & stri
   return target;
 }
 
-instrument(LeanStorage.prototype, ["get", "range", "rangeBack", "keys", "count"]);
+instrument(TranslatedStorage.prototype, ["get", "range", "rangeBack", "keys", "count"]);
 instrument(Memtable.prototype, ["knows"]);
 
 const MODES: Readonly<Record<string, (t: ExecutionContext) => Promise<TestNode>>> = {

@@ -2,7 +2,7 @@
 import test from "ava";
 import { Refusals } from "../../../lib/api/commands/refusals.ts";
 import { CommandError } from "../../../lib/api/commands/reply.ts";
-import { findingsIn } from "../../../lib/web/run/findings.ts";
+import { findingsIn } from "../../../lib/client/doctor/findings.ts";
 import { CommandNodes } from "../../core/collections/command-nodes.ts";
 import { send as request } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";

@@ -1,7 +1,7 @@
 /** Mirrors on real nodes: loading, updating, failover and closing. */
 import test from "ava";
 import { ClientError, type Mirror } from "../../../lib/client/sdk/connect.ts";
-import type { Fetch } from "../../../lib/client/sdk/exchange.ts";
+import type { Fetch } from "../../../lib/client/sdk/node-request.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { CLOSED_URL, startWithRevocableToken } from "./support.ts";

@@ -5,7 +5,7 @@ import test from "ava";
 import { ClientError } from "../../../lib/client/sdk/error.ts";
 import { toWireValue, encodeValue, jsonOf, typeOf, valueOf } from "../../../lib/client/sdk/value.ts";
 import { startTestNode } from "../../support/nodes.ts";
-import { connect, createClient } from "../../support/patience.ts";
+import { connect } from "../../support/patience.ts";
 
 test("non-JSON text is decoded to bytes, as in get, and JSON is parsed", (t) => {
   const bytes = new TextEncoder().encode("hé");
@@ -47,8 +47,7 @@ test("every write call refuses what JSON would lose, and stores nothing", async 
     { prefix: "record", policy: "fields" },
   ] as const;
   const { url } = await startTestNode(t, { merge });
-  const [store, client] = [connect(url), createClient({ node: url })];
-  t.teardown(() => client.close());
+  const store = connect(url);
   await store.add("set", [null, {}, { total: null }]);
   const before = (await store.status()).hash;
   const lossy: [unknown, RegExp][] = [
@@ -74,7 +73,6 @@ test("every write call refuses what JSON would lose, and stores nothing", async 
       () => store.patch("record", { value }),
       () => store.patch("record", value as object),
       () => store.update("k", () => value),
-      () => client.put("k", value as never),
     ];
     for (const write of writes) await t.throwsAsync(write, { code: "invalid", message }, String(write));
   }

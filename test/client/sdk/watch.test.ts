@@ -3,7 +3,7 @@ import { getEventListeners } from "node:events";
 import type { ServerResponse } from "node:http";
 import test from "ava";
 import { ClientError, type Change, type Watch } from "../../../lib/client/sdk/connect.ts";
-import { openStream, type NodeRequest, type Fetch } from "../../../lib/client/sdk/exchange.ts";
+import { openStream, type NodeRequest, type Fetch } from "../../../lib/client/sdk/node-request.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { CLOSED_URL, problem, startStub } from "./support.ts";

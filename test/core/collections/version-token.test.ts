@@ -1,4 +1,9 @@
-/** A write with a version token gives the same result however many incarnations have written the key, or is refused. */
+/**
+ * A write with a version token gives the same result however many writers the key has had, or is refused.
+ *
+ * Each restart of a node is a new writer. A token names the latest 63 writers of a collection, and has only a hash for the omitted ones. A
+ * store that was rebuilt from its entries has gaps in its context, where the writes that left no value were.
+ */
 import assert from "node:assert/strict";
 import test from "ava";
 import * as fc from "fast-check";
@@ -12,11 +17,18 @@ const restart = ({ node }: DrivenNode) => node.replica.store.rotateIncarnation()
 const tokenAt = ({ kv }: DrivenNode) => kv.get("k")!.token;
 const put = (node: DrivenNode, value: unknown, token?: string) =>
   write(node, { value: Buffer.from(JSON.stringify(value)), ...(token && { token }) });
+/** A store that lacks this row is rebuilt when it opens. */
+const withoutTotals = (row: string) => row !== META;
 const REFUSED = { code: "condition-failed", message: /more writers than a version token can name/ };
 
-async function fill(node: DrivenNode, type: "set" | "list", count: number, isOld = true): Promise<DrivenNode> {
+type Writers = "one each" | "one for all";
+
+const NAMED_WRITERS = 63;
+
+/** Adds the members m0, m1 and so on to the key k. */
+async function fill(node: DrivenNode, type: "set" | "list", count: number, writers: Writers = "one each"): Promise<DrivenNode> {
   for (let n = 0; n < count; n++) {
-    if (isOld) restart(node);
+    if (writers === "one each") restart(node);
     await change(node, type, type === "set" ? set(`m${n}`) : push(`m${n}`));
   }
   return node;
@@ -35,13 +47,14 @@ for (const count of [64, 65, 128, 129, MANY_RESTARTS])
     t.deepEqual(jsonAt(node), ["unseen"]);
   });
 
-test("an old set gives what a young one gives, unless a member of an omitted writer has changed", async (t) => {
+test("a set with many writers is edited like one with a single writer, unless a member of an omitted writer has changed", async (t) => {
   const member = fc.nat(99).map((n) => `m${n}`);
-  const between = fc.array(fc.record({ member, adds: fc.boolean(), restarts: fc.boolean() }), { maxLength: 3 });
+  const changesAfterRead = fc.array(fc.record({ member, adds: fc.boolean(), restarts: fc.boolean() }), { maxLength: 3 });
+  // Null stands for a deletion.
   const edit = fc.option(fc.record({ removed: fc.array(member), added: fc.array(member) }));
-  const property = fc.asyncProperty(fc.integer({ min: 60, max: 80 }), between, edit, async (count, steps, edited) => {
-    const play = async (isOld: boolean) => {
-      const node = await fill(await createDrivenNode("a"), "set", count, isOld);
+  const property = fc.asyncProperty(fc.integer({ min: 60, max: 80 }), changesAfterRead, edit, async (count, steps, edited) => {
+    const play = async (writers: Writers) => {
+      const node = await fill(await createDrivenNode("a"), "set", count, writers);
       const [read, token] = [jsonAt(node) as string[], tokenAt(node)];
       for (const step of steps) {
         if (step.restarts) restart(node);
@@ -51,13 +64,13 @@ test("an old set gives what a young one gives, unless a member of an omitted wri
       else await put(node, [...new Set([...read.filter((name) => !edited.removed.includes(name)), ...edited.added])], token);
       return (jsonAt(node) as string[] | undefined)?.toSorted();
     };
-    const touchesOmitted = steps.some((step) => Number(step.member.slice(1)) <= count - 63);
-    const young = await play(false);
-    const old = await play(true).catch((error: Error) => {
-      if (touchesOmitted && REFUSED.message.test(error.message)) return young;
+    const touchesOmitted = steps.some((step) => Number(step.member.slice(1)) <= count - NAMED_WRITERS);
+    const withOne = await play("one for all");
+    const withMany = await play("one each").catch((error: Error) => {
+      if (touchesOmitted && REFUSED.message.test(error.message)) return withOne;
       throw error;
     });
-    assert.deepEqual(old, young);
+    assert.deepEqual(withMany, withOne);
   });
   await holds(t, property, { numRuns: 60 });
 });
@@ -101,9 +114,9 @@ test("a token works on a node that has got the members by a repair, and never sa
 });
 
 test("a token covers the members behind the gaps of a rebuilt store", async (t) => {
-  const before = await fill(await createDrivenNode("a"), "set", 5, false);
+  const before = await fill(await createDrivenNode("a"), "set", 5, "one for all");
   await change(before, "set", remove("m1"));
-  const node = await restarted(before, (row) => row !== META);
+  const node = await restarted(before, withoutTotals);
   await write(node, { token: tokenAt(node) });
   t.is(jsonAt(node), undefined);
 });
@@ -115,7 +128,7 @@ async function rebuilt(type: "set" | "list"): Promise<DrivenNode> {
   await add("a");
   for (const value of [Buffer.from("1"), undefined]) await write(node, { key: "other", value });
   for (const name of ["b", "c"]) await add(name);
-  return restarted(node, (row) => row !== META);
+  return restarted(node, withoutTotals);
 }
 
 for (const type of ["set", "list"] as const)
@@ -138,9 +151,9 @@ test("a rebuilt store refuses a token once it has forgotten a member that was re
 });
 
 test("a store reads with a token from before its rebuild, because no peer can fill its gaps", async (t) => {
-  const before = await fill(await createDrivenNode("a"), "set", 3, false);
+  const before = await fill(await createDrivenNode("a"), "set", 3, "one for all");
   await change(before, "set", remove("m1"), set("last"));
-  const node = await restarted(before, (row) => row !== META);
+  const node = await restarted(before, withoutTotals);
   t.is(await node.kv.refresh("k", { copies: 1, token: tokenAt(before) }), 1);
 });
 

@@ -9,7 +9,7 @@ import test from "ava";
 import { renderRing } from "../../../cmd/commands/ring.ts";
 import { renderStatus } from "../../../cmd/commands/status.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { findingsIn } from "../../../lib/web/run/findings.ts";
+import { findingsIn } from "../../../lib/client/doctor/findings.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { keysUpTo } from "../../support/partitions.ts";

@@ -9,7 +9,7 @@ import { readInTurns } from "../transactions/long-read.ts";
 import { inTurns } from "../../../runtime/turns.ts";
 import { keyOf } from "../values.ts";
 import { expectAll, holdsForAll, type BoundedCollection } from "./bounded.ts";
-import { parseLimit, readCollection, replaceMembers, splitKeys, type Args } from "./members.ts";
+import { parseLimit, readCollection, replaceMembers, splitKeys, type Args } from "./command-kinds.ts";
 import { additionsOf, parseScore, replyWith, type Scored } from "./sorted-sets.ts";
 
 interface Input {

@@ -16,7 +16,7 @@ import {
   type CommandContext,
 } from "../command.ts";
 import { CommandError } from "../reply.ts";
-import { changeCommand, longReadCommand, type Args, type Head, type ChangeOutcome } from "./members.ts";
+import { changeCommand, longReadCommand, type Args, type Head, type ChangeOutcome } from "./command-kinds.ts";
 
 const FIELDS = "FIELDS count field [field ...]";
 

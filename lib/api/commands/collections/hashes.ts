@@ -17,7 +17,7 @@ import {
   writeCommand,
   type Args,
   type Listing,
-} from "./members.ts";
+} from "./command-kinds.ts";
 
 const PAIRS = "key field value [field value ...]";
 

@@ -16,7 +16,7 @@ import {
   longReadCommand,
   type Args,
   type ChangeOutcome,
-} from "./members.ts";
+} from "./command-kinds.ts";
 
 export type End = "left" | "right";
 

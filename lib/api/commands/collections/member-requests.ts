@@ -25,7 +25,7 @@ import { runAtomically } from "../transactions/atomic.ts";
 import { keyOf, wrongTypeText, type KeyType } from "../values.ts";
 import { bytesOfMember } from "./bounded.ts";
 import { Progress } from "./groups/progress.ts";
-import { readCollection, writeMembers } from "./members.ts";
+import { readCollection, writeMembers } from "./command-kinds.ts";
 import { STREAM_COMMANDS } from "./streams.ts";
 
 /** Each type uses some of the fields. Bytes are text as in lib/core/collections/member-json.ts. */

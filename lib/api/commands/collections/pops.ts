@@ -27,7 +27,17 @@ import { inTurns } from "../../../runtime/turns.ts";
 import { popFirst } from "./blocking.ts";
 import { visit, walkFromEnd } from "./bounded.ts";
 import { pushesOf, type End } from "./lists.ts";
-import { describe, parseCount, parseIndex, readCollection, removalsOf, splitKeys, writeMembers, type Args, type Head } from "./members.ts";
+import {
+  describe,
+  parseCount,
+  parseIndex,
+  readCollection,
+  removalsOf,
+  splitKeys,
+  writeMembers,
+  type Args,
+  type Head,
+} from "./command-kinds.ts";
 import { ReplyRoom } from "./reply-room.ts";
 import { additionsOf, doubleIn, replyWith, scoreOf } from "./sorted-sets.ts";
 

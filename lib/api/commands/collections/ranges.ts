@@ -14,7 +14,7 @@ import {
   removalsOf,
   replaceMembers,
   type Args,
-} from "./members.ts";
+} from "./command-kinds.ts";
 import { additionsOf, parseScore, replyWith } from "./sorted-sets.ts";
 
 type By = "rank" | "score" | "name";

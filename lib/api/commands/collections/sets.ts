@@ -17,8 +17,17 @@ import {
   readCollection,
   lookupCommand,
   readCommand,
-} from "./members.ts";
-import { removalsOf, removeCommand, replaceMembers, scanCommand, splitKeys, writeCommand, writeMembers, type Args } from "./members.ts";
+} from "./command-kinds.ts";
+import {
+  removalsOf,
+  removeCommand,
+  replaceMembers,
+  scanCommand,
+  splitKeys,
+  writeCommand,
+  writeMembers,
+  type Args,
+} from "./command-kinds.ts";
 
 export const SET_COMMANDS: readonly Command[] = [
   writeCommand("set", ["SADD", "key element [element ...]", [2, MANY], "Adds elements"], additionsOf, countAdded),

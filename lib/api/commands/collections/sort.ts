@@ -8,7 +8,7 @@ import { readInTurns } from "../transactions/long-read.ts";
 import { inTurns } from "../../../runtime/turns.ts";
 import { bytesOf, keyOf } from "../values.ts";
 import { pushesOf } from "./lists.ts";
-import { parseIndex, readCollection, replaceMembers, type Args } from "./members.ts";
+import { parseIndex, readCollection, replaceMembers, type Args } from "./command-kinds.ts";
 import { parseScore } from "./sorted-sets.ts";
 
 const USAGE = "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]";

@@ -13,8 +13,8 @@ import {
   scanCommand,
   writeCommand,
   writeMembers,
-} from "./members.ts";
-import type { Args, ChangeOutcome } from "./members.ts";
+} from "./command-kinds.ts";
+import type { Args, ChangeOutcome } from "./command-kinds.ts";
 
 const ADD_OPTIONS: readonly string[] = ["NX", "XX", "GT", "LT", "CH", "INCR"];
 

@@ -10,7 +10,7 @@ import { CommandError, NestedMap, NULL_ARRAY, type Reply } from "../reply.ts";
 import { readInTurns } from "../transactions/long-read.ts";
 import { inTurns } from "../../../runtime/turns.ts";
 import type { Selection } from "./bounded.ts";
-import { describe, listingCommand, parseIndex, readCollection, readCommand, type Args, type Listing } from "./members.ts";
+import { describe, listingCommand, parseIndex, readCollection, readCommand, type Args, type Listing } from "./command-kinds.ts";
 import { ReplyRoom } from "./reply-room.ts";
 import { parseId } from "./streams.ts";
 

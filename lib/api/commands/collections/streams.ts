@@ -15,7 +15,7 @@ import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandConte
 import { CommandError, OK } from "../reply.ts";
 import { inTurns } from "../../../runtime/turns.ts";
 import { visit, type BoundedCollection } from "./bounded.ts";
-import { changeCommand, changeMembers, describe, parseIndex, type Args, type Head, type ChangeOutcome } from "./members.ts";
+import { changeCommand, changeMembers, describe, parseIndex, type Args, type Head, type ChangeOutcome } from "./command-kinds.ts";
 
 const ADD_USAGE = "key [NOMKSTREAM] [MAXLEN length | MINID id] id field value [field value ...]";
 

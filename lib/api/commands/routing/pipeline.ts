@@ -74,7 +74,7 @@ async function runAt(source: Source | undefined, store: CommandContext, batch: r
   const { sources, gate } = store.keyspace;
   if (source === undefined) return [await store.routed.run(store, batch[0]!.command, batch[0]!.args)];
   if (source !== sources.local) return forwardPipeline(source, store, batch);
-  return gate.confirming(batch.some(({ command }) => command.effect !== "read") ? store.client : "read", () => runInOrder(store, batch));
+  return gate.pass(batch.some(({ command }) => command.effect !== "read") ? store.client : "read", () => runInOrder(store, batch));
 }
 
 /** Returns false if the command has not run. */

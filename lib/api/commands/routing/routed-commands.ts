@@ -92,7 +92,7 @@ class RoutedCommands implements CommandRouting {
     // The notes are those of a holder that the keys have left, and only it knew what happened to them.
     if ([...(notes?.values() ?? [])].some((note) => note !== WATCHED_HERE) || (claim !== undefined && claim !== this.#gate.claim()))
       return NULL_ARRAY;
-    return this.#gate.confirming(isWrite ? store.client : "read", () => runTogether(store, together));
+    return this.#gate.pass(isWrite ? store.client : "read", () => runTogether(store, together));
   }
 
   #sourceOf(keys: readonly string[]): Source {
@@ -101,7 +101,7 @@ class RoutedCommands implements CommandRouting {
 
   #runAt(source: Source, store: CommandContext, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
     if (source === this.#sources.local)
-      return this.#gate.confirming(command.effect === "read" ? "read" : store.client, () => command.run(store, args));
+      return this.#gate.pass(command.effect === "read" ? "read" : store.client, () => command.run(store, args));
     return source.runCommands === undefined
       ? this.#remote.runCommand(source, store, command, args, keys)
       : forward(source, store, command, args);

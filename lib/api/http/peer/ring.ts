@@ -2,10 +2,10 @@
 import type { RingReport, RingRoutes } from "../../../core/interface/ring-status.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Requester } from "../../../core/interface/requester.ts";
-import { keyOf, namedHandlers, type HttpContext, type Middleware } from "../exchange/context.ts";
+import { keyOf, namedHandlers, type HttpContext, type Middleware } from "../io/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { endWithInput, json, respond } from "../exchange/response.ts";
-import type { Bodies } from "../exchange/body.ts";
+import { endWithInput, json, respond } from "../io/response.ts";
+import type { Bodies } from "../io/body.ts";
 
 /** Inspects and changes a partitioned cluster. Methods throw or reject with ConcordError. */
 export interface RingAdmin {

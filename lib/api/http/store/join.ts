@@ -1,9 +1,9 @@
 /** POST /join, with which consensus-based stores add a member. Nodes that are started with `--join` do not need it. */
 import { validateJson } from "../../../core/json/json.ts";
-import type { Handler } from "../exchange/context.ts";
+import type { Handler } from "../io/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { json } from "../exchange/response.ts";
-import type { Bodies } from "../exchange/body.ts";
+import { json } from "../io/response.ts";
+import type { Bodies } from "../io/body.ts";
 import type { MemberAdmin } from "../v1/operation.ts";
 
 const FIELD_CHARS_MAX = 255;

@@ -9,13 +9,13 @@ import { ConcordError } from "../../../core/errors.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
-import { keyOf, namedHandlers } from "../exchange/context.ts";
+import { keyOf, namedHandlers } from "../io/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { json } from "../exchange/response.ts";
-import { respondWithKey, valueParts, type Store } from "../exchange/parts.ts";
-import { submitWrite } from "../exchange/submit-write.ts";
-import type { Bodies } from "../exchange/body.ts";
-import { checkKey } from "../exchange/value.ts";
+import { json } from "../io/response.ts";
+import { respondWithKey, valueParts, type Store } from "../io/parts.ts";
+import { submitWrite } from "../io/submit-write.ts";
+import type { Bodies } from "../io/body.ts";
+import { checkKey } from "../io/value.ts";
 import { readValue, tokenIn, ttlMsIn, writeOptions } from "./parameters.ts";
 
 export function createKeyRoutes(store: Store, bodies: Bodies) {

@@ -7,8 +7,8 @@ import { bytesOver } from "../../../core/json/text.ts";
 import { TTL_MAX_MS } from "../../../core/interface/checks.ts";
 import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { unknownName } from "../exchange/unused.ts";
-import { checkKey, millisecondsOf } from "../exchange/value.ts";
+import { unknownName } from "../io/unused.ts";
+import { checkKey, millisecondsOf } from "../io/value.ts";
 import { bytesIn, valueIn } from "../v1/bulk/import-line.ts";
 import { putOf, replaceCollection } from "../v1/bulk/import-plan.ts";
 

@@ -2,8 +2,8 @@
 import type { KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
 import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing/keyspace.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import type { HttpContext } from "../exchange/context.ts";
-import { millisecondsOf } from "../exchange/value.ts";
+import type { HttpContext } from "../io/context.ts";
+import { millisecondsOf } from "../io/value.ts";
 
 export function tokenIn(c: HttpContext): string | undefined {
   return c.get("query").get("token") ?? (c.env.incoming.headers["concord-token"] as string | undefined);

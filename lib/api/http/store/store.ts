@@ -12,9 +12,9 @@ import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import { isLinearizable } from "../../../core/interface/remote.ts";
 import { BulkWrite, withStored } from "../../../core/routing/bulk-write.ts";
 import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing/keyspace.ts";
-import { namedHandlers, type HttpContext } from "../exchange/context.ts";
+import { namedHandlers, type HttpContext } from "../io/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { json, JSON_HEADERS } from "../exchange/response.ts";
+import { json, JSON_HEADERS } from "../io/response.ts";
 import {
   ELEMENT,
   partsOfKey,
@@ -25,14 +25,14 @@ import {
   type Page,
   type Part,
   type Store,
-} from "../exchange/parts.ts";
-import { submitWrite } from "../exchange/submit-write.ts";
-import type { Bodies } from "../exchange/body.ts";
+} from "../io/parts.ts";
+import { submitWrite } from "../io/submit-write.ts";
+import type { Bodies } from "../io/body.ts";
 import { metadataOf } from "../v1/bulk/export.ts";
 import { badJson, isPlain, operationsIn } from "./pairs.ts";
 import { readValue, tokenIn, ttlMsIn, writeOptions } from "./parameters.ts";
-import { isWrite, unknownName } from "../exchange/unused.ts";
-import { checkKey } from "../exchange/value.ts";
+import { isWrite, unknownName } from "../io/unused.ts";
+import { checkKey } from "../io/value.ts";
 
 /** Merges pairs received by POST /replicate. */
 export type MergePairs = (pairs: readonly Put[]) => Promise<void>;

@@ -11,13 +11,13 @@ import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import type { KeyOperation } from "../../../core/interface/operation.ts";
 import { blameOperation, HttpError } from "../../../net/http/errors.ts";
-import { json } from "../exchange/response.ts";
-import { submitWrite } from "../exchange/submit-write.ts";
+import { json } from "../io/response.ts";
+import { submitWrite } from "../io/submit-write.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { db, storedKey } from "./types/databases.ts";
-import { base64Bytes, checkKey, checkUtf8, contentTypeOf } from "../exchange/value.ts";
+import { base64Bytes, checkKey, checkUtf8, contentTypeOf } from "../io/value.ts";
 
 /** A full batch blocks the thread for about 10 ms. */
 const OPERATIONS_MAX = 1_000;

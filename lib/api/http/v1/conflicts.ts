@@ -3,7 +3,7 @@ import * as v from "valibot";
 import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../../core/data/reserved-keys.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
-import { json } from "../exchange/response.ts";
+import { json } from "../io/response.ts";
 import { cursor, decodeCursor, encodeCursor, PAGE_BYTES } from "./list.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import { aboutConflict, contestedMembers } from "./read.ts";

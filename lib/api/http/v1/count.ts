@@ -7,7 +7,7 @@ import { setImmediate } from "node:timers/promises";
 import * as v from "valibot";
 import { DATABASES, databasePrefix, OTHER_DATABASES } from "../../../core/data/reserved-keys.ts";
 import type { Total } from "../../../core/routing/routed-lists.ts";
-import { json } from "../exchange/response.ts";
+import { json } from "../io/response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { dbOrAll } from "./types/databases.ts";

@@ -2,8 +2,8 @@
 import * as v from "valibot";
 import { validateJson } from "../../../core/json/json.ts";
 import { HttpError, httpErrorOf } from "../../../net/http/errors.ts";
-import { json } from "../exchange/response.ts";
-import { submitWrite } from "../exchange/submit-write.ts";
+import { json } from "../io/response.ts";
+import { submitWrite } from "../io/submit-write.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";

@@ -11,12 +11,12 @@ import type { KvRangeOptions, KvValue } from "../../../core/interface/kv.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import type { KeyType } from "../../commands/values.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { ELEMENT, isLargeCollection, jsonOfParts, partsOfKey, type Part } from "../exchange/parts.ts";
+import { ELEMENT, isLargeCollection, jsonOfParts, partsOfKey, type Part } from "../io/parts.ts";
 import { etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { db, storedKey } from "./types/databases.ts";
-import { expiresIn, valueField } from "../exchange/value.ts";
+import { expiresIn, valueField } from "../io/value.ts";
 
 /** Keys and values per page, not counting the last entry: about 10 ms of work, and half a second on a slow link. */
 export const PAGE_BYTES = 1024 * 1024;

@@ -1,5 +1,5 @@
 /** The source of the events that GET /v1/events streams. lib/server/ implements it. */
-import type { EventLog, LoggedEvent } from "../exchange/event-log.ts";
+import type { EventLog, LoggedEvent } from "../io/event-log.ts";
 
 export interface NodeEvent extends LoggedEvent {
   /** The same event including the first keys and their values, if it has any. */

@@ -1,9 +1,9 @@
 /** All /v1 operations, by the names that the route table uses, and the OpenAPI document built from both. */
-import type { Handler } from "../exchange/context.ts";
-import { json, respond } from "../exchange/response.ts";
+import type { Handler } from "../io/context.ts";
+import { json, respond } from "../io/response.ts";
 import { createBatch } from "./batch.ts";
 import { createClusterView } from "./cluster.ts";
-import { createForget, createLeave, createMayStop, createMemberList, createPreview } from "./members.ts";
+import { createForget, createLeave, createMayStop, createMemberList, createPreview } from "./membership.ts";
 import { createConflicts } from "./conflicts.ts";
 import { createCount } from "./count.ts";
 import { DOCS_HEADERS, renderDocs } from "./openapi/docs.ts";
@@ -16,7 +16,7 @@ import { createList } from "./list.ts";
 import { describeApi, type DescribedRoute, type OpenApi } from "./openapi/openapi.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import { BASE_ROUTES } from "./openapi/base-routes.ts";
-import { createHandOver } from "./primary.ts";
+import { createHandOver } from "./handover.ts";
 import { createRead } from "./read.ts";
 import { createReadMany } from "./bulk/read-many.ts";
 import { createRemoveMany } from "./bulk/remove-many.ts";

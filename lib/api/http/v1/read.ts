@@ -3,13 +3,13 @@ import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
 import type { KeyType } from "../../commands/values.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { json, respond } from "../exchange/response.ts";
-import { isLargeCollection, respondWithKey } from "../exchange/parts.ts";
+import { json, respond } from "../io/response.ts";
+import { isLargeCollection, respondWithKey } from "../io/parts.ts";
 import { etagOf, matchesTag } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { db, storedKey } from "./types/databases.ts";
-import { exactField, expiresIn, mediaTypeOf } from "../exchange/value.ts";
+import { exactField, expiresIn, mediaTypeOf } from "../io/value.ts";
 import * as v from "valibot";
 import { resolvingToken } from "../../../core/data/token.ts";
 

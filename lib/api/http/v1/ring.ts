@@ -1,6 +1,6 @@
 /** GET /v1/ring shows who holds which partitions. The other routes change the number of copies, and declare partitions lost. */
 import * as v from "valibot";
-import { json } from "../exchange/response.ts";
+import { json } from "../io/response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 
 const described = <T extends v.GenericSchema>(schema: T, text: string) => v.pipe(schema, v.description(text));

@@ -1,13 +1,13 @@
 /** GET /v1/why/<key>: explains which writes produced a key's value. */
 import * as v from "valibot";
 import type { KvValue, KvWhyGone, KvWhyWrite } from "../../../core/interface/kv.ts";
-import { json } from "../exchange/response.ts";
-import { isLargeCollection } from "../exchange/parts.ts";
+import { json } from "../io/response.ts";
+import { isLargeCollection } from "../io/parts.ts";
 import { etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { db, storedKey } from "./types/databases.ts";
-import { expiresIn, valueField } from "../exchange/value.ts";
+import { expiresIn, valueField } from "../io/value.ts";
 
 /** Larger values are reported by size only, because a person reads the explanation. */
 const VALUE_BYTES_MAX = 64 * 1024;

@@ -1,4 +1,4 @@
-/** Reads one consumer group of a stream (members.ts). */
+/** Reads one consumer group of a stream (group-members.ts). */
 import type { Collection } from "../../interface/collections.ts";
 import { scoreChars } from "../ids.ts";
 import type { MemberSource, Span } from "../source.ts";
@@ -17,7 +17,7 @@ import {
   type Kind,
   type Late,
   type Pending,
-} from "./members.ts";
+} from "./group-members.ts";
 
 function* membersIn<T extends GroupMember>(source: MemberSource, span: Span): Iterable<T> {
   for (const { id, value } of source.walk(span)) yield decodeGroupMember(id, value) as T;

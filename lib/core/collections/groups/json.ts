@@ -1,6 +1,6 @@
 /** The members of consumer groups as elements of their stream's JSON ("As JSON" in examples/manual/collections.md). */
 import { formatStreamId, parseStreamId, type StreamId } from "../stream-records.ts";
-import type { GroupMember } from "./members.ts";
+import type { GroupMember } from "./group-members.ts";
 
 export function groupMemberJson(member: GroupMember): string {
   const { group } = member;

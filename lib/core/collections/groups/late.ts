@@ -13,7 +13,7 @@ import { readPastDamage, valueAt } from "../../rows/walk.ts";
 import { memberKey, placeOf } from "../entries.ts";
 import { ADVANCED, LATE } from "../rows.ts";
 import { idInName, recordName, type StreamId } from "../stream-records.ts";
-import { decodeGroupMember, encodeGroupMember, nameOf, type GroupState, type Late } from "./members.ts";
+import { decodeGroupMember, encodeGroupMember, nameOf, type GroupState, type Late } from "./group-members.ts";
 
 export interface Found {
   readonly row: StorageKey;

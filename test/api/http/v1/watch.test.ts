@@ -1,11 +1,11 @@
 /** Watching over real sockets: events, resuming without a gap, and the limits on watchers. */
 import { get, type IncomingMessage } from "node:http";
 import test, { type ExecutionContext } from "ava";
-import { createHono, parseUrl } from "../../../../lib/api/http/exchange/context.ts";
+import { createHono, parseUrl } from "../../../../lib/api/http/io/context.ts";
 import { Keyspace } from "../../../../lib/core/routing/keyspace.ts";
 import type { LocalKv } from "../../../../lib/core/interface/operation.ts";
 import { createFeed } from "../../../../lib/api/http/v1/feed.ts";
-import type { StreamLimits } from "../../../../lib/api/http/exchange/event-stream.ts";
+import type { StreamLimits } from "../../../../lib/api/http/io/event-stream.ts";
 import { createWatch } from "../../../../lib/api/http/v1/watch.ts";
 import type { KvEvent, KvOperation } from "../../../../lib/core/interface/kv.ts";
 import { readEvents, type StreamEvent } from "../../../../lib/client/sdk/watch.ts";

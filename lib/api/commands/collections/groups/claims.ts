@@ -1,6 +1,6 @@
 /** XCLAIM and XAUTOCLAIM, which hand pending records to another consumer. */
 import type { Group } from "../../../../core/collections/groups/group.ts";
-import { removalOf, writeOf, type Pending } from "../../../../core/collections/groups/members.ts";
+import { removalOf, writeOf, type Pending } from "../../../../core/collections/groups/group-members.ts";
 import { textOfBytes } from "../../../../core/collections/member-json.ts";
 import { formatStreamId, parseStreamId, type StreamId } from "../../../../core/collections/stream-records.ts";
 import type { Collection, MemberChange } from "../../../../core/interface/collections.ts";
@@ -8,7 +8,7 @@ import { isNewStep, type Steps } from "../../../../core/steps.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../../command.ts";
 import { CommandError, type Reply } from "../../reply.ts";
 import { inTurns } from "../../../../runtime/turns.ts";
-import { changeMembers, describe, type Args, type ChangeOutcome } from "../members.ts";
+import { changeMembers, describe, type Args, type ChangeOutcome } from "../command-kinds.ts";
 import { ReplyRoom } from "../reply-room.ts";
 import { parseStart, replyOfRecord } from "../stream-reads.ts";
 import { parseId } from "../streams.ts";

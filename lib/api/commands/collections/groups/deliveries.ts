@@ -1,6 +1,6 @@
 /** XREADGROUP, which gives records to a consumer, and XACK. */
 import { groupOf, type Group } from "../../../../core/collections/groups/group.ts";
-import { removalOf, writeOf, type Late } from "../../../../core/collections/groups/members.ts";
+import { removalOf, writeOf, type Late } from "../../../../core/collections/groups/group-members.ts";
 import { textOfBytes } from "../../../../core/collections/member-json.ts";
 import { formatStreamId, type StreamId } from "../../../../core/collections/stream-records.ts";
 import { idOfRecord, Stream } from "../../../../core/collections/stream.ts";
@@ -10,7 +10,7 @@ import { MANY, type Command, type CommandContext, type Pop } from "../../command
 import { clientKey } from "../../databases.ts";
 import { CommandError, NestedMap, NULL_ARRAY, type Reply } from "../../reply.ts";
 import { inTurns } from "../../../../runtime/turns.ts";
-import { changeCommand, describe, readCollection, writeMembers, type Args, type ChangeOutcome } from "../members.ts";
+import { changeCommand, describe, readCollection, writeMembers, type Args, type ChangeOutcome } from "../command-kinds.ts";
 import { ReplyRoom } from "../reply-room.ts";
 import { fitting, parseReading, readerTraits, recordsAfter, replyOfRecord, type Reading } from "../stream-reads.ts";
 import { parseId } from "../streams.ts";

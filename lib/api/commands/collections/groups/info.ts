@@ -1,6 +1,6 @@
 /** XINFO and XPENDING, which describe a stream and its groups. */
 import { groupsOf, type Group } from "../../../../core/collections/groups/group.ts";
-import type { Consumer, Pending } from "../../../../core/collections/groups/members.ts";
+import type { Consumer, Pending } from "../../../../core/collections/groups/group-members.ts";
 import { bytesOfText, textOfBytes } from "../../../../core/collections/member-json.ts";
 import { formatStreamId } from "../../../../core/collections/stream-records.ts";
 import { idOfRecord, Stream } from "../../../../core/collections/stream.ts";
@@ -9,7 +9,7 @@ import { collect, type Steps } from "../../../../core/steps.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../../command.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../../reply.ts";
 import { readInTurns } from "../../transactions/long-read.ts";
-import { describe, parseIndex, readCollection, type Args } from "../members.ts";
+import { describe, parseIndex, readCollection, type Args } from "../command-kinds.ts";
 import { parseEnd, parseStart, recordsAfter, replyOfRecord } from "../stream-reads.ts";
 import { requireGroup, requireGroupOfKey } from "./lookup.ts";
 import { Progress } from "./progress.ts";

@@ -1,6 +1,6 @@
 /** What the commands of consumer groups share. */
 import { groupOf, type Group } from "../../../../core/collections/groups/group.ts";
-import { writeOf } from "../../../../core/collections/groups/members.ts";
+import { writeOf } from "../../../../core/collections/groups/group-members.ts";
 import { textOfBytes } from "../../../../core/collections/member-json.ts";
 import type { StreamId } from "../../../../core/collections/stream-records.ts";
 import { recordRange } from "../../../../core/collections/stream.ts";
@@ -9,7 +9,7 @@ import { ENTRY_OVERHEAD_BYTES } from "../../../../core/rows/disk-space.ts";
 import type { CommandContext } from "../../command.ts";
 import { clientKey } from "../../databases.ts";
 import { CommandError } from "../../reply.ts";
-import { parseIndex } from "../members.ts";
+import { parseIndex } from "../command-kinds.ts";
 
 /** Throws NOGROUP, with `suffix` at the end of the message. */
 export function requireGroup(stream: Collection, key: Buffer, name: Buffer, suffix = ""): Group {

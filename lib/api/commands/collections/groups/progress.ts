@@ -1,5 +1,5 @@
 /** A group's `entries-read` and `lag`. Like Valkey, it counts while it can, and gives up if deleted records lie in the way. */
-import type { GroupState } from "../../../../core/collections/groups/members.ts";
+import type { GroupState } from "../../../../core/collections/groups/group-members.ts";
 import type { StreamId } from "../../../../core/collections/stream-records.ts";
 import { idOfRecord, type Stream } from "../../../../core/collections/stream.ts";
 

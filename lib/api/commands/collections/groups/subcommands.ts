@@ -1,7 +1,7 @@
 /** The tables of subcommands of XGROUP and XINFO. */
 import { checkArity, optionName, type Command } from "../../command.ts";
 import { CommandError, Status, type Reply } from "../../reply.ts";
-import type { Args } from "../members.ts";
+import type { Args } from "../command-kinds.ts";
 
 export type Subcommand<Run> = readonly [usage: string, count: Command["count"], run: Run];
 

@@ -1,7 +1,7 @@
 /** XGROUP, which creates and removes groups and consumers. */
 import { checkChangeCount } from "../../../../core/collections/changes.ts";
 import { groupOf, partsOfGroup, type Group } from "../../../../core/collections/groups/group.ts";
-import { removalOf, writeOf } from "../../../../core/collections/groups/members.ts";
+import { removalOf, writeOf } from "../../../../core/collections/groups/group-members.ts";
 import { textOfBytes } from "../../../../core/collections/member-json.ts";
 import { NO_HEAD, type StreamId } from "../../../../core/collections/stream-records.ts";
 import { changeOfHead, Stream } from "../../../../core/collections/stream.ts";
@@ -10,7 +10,7 @@ import { collect } from "../../../../core/steps.ts";
 import { MANY, optionName, type Command, type CommandContext } from "../../command.ts";
 import { CommandError, OK, type Reply } from "../../reply.ts";
 import { inTurns } from "../../../../runtime/turns.ts";
-import { changeMembers, describe, parseIndex, type Args, type ChangeOutcome } from "../members.ts";
+import { changeMembers, describe, parseIndex, type Args, type ChangeOutcome } from "../command-kinds.ts";
 import { parseStart } from "../stream-reads.ts";
 import { parseId } from "../streams.ts";
 import { requireGroupOfKey, visitOf } from "./lookup.ts";

@@ -24,8 +24,8 @@ import {
   type Page,
   type Part,
   type Store,
-} from "../../exchange/parts.ts";
-import { exactField, expiresIn } from "../../exchange/value.ts";
+} from "../../io/parts.ts";
+import { exactField, expiresIn } from "../../io/value.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
 

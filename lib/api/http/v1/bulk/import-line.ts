@@ -13,8 +13,8 @@ import { decimalOf } from "../../../../core/policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../../../../core/policy/parts.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
 import { HttpError } from "../../../../net/http/errors.ts";
-import { unknownName } from "../../exchange/unused.ts";
-import { base64Bytes, checkKey, contentTypeOf, millisecondsOf } from "../../exchange/value.ts";
+import { unknownName } from "../../io/unused.ts";
+import { base64Bytes, checkKey, contentTypeOf, millisecondsOf } from "../../io/value.ts";
 import { isMerge, type Merge } from "./export.ts";
 
 export interface WantedValue {

@@ -20,7 +20,7 @@ import type { Policies, PolicyName } from "../../../../core/policy/names.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
 import { notUtf8, withoutBom } from "../../../../core/json/text.ts";
 import { HttpError } from "../../../../net/http/errors.ts";
-import { json } from "../../exchange/response.ts";
+import { json } from "../../io/response.ts";
 import { exportedLine, LINES_TYPE } from "./export.ts";
 import { readLine, type WantedKey } from "./import-line.ts";
 import { isDamaged, LACKS_EARLIER_LINES, planKey, planLost, readKeys } from "./import-plan.ts";

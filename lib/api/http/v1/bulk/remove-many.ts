@@ -7,8 +7,8 @@
 import { setImmediate } from "node:timers/promises";
 import * as v from "valibot";
 import { ConcordError } from "../../../../core/errors.ts";
-import { json } from "../../exchange/response.ts";
-import { submitWrite } from "../../exchange/submit-write.ts";
+import { json } from "../../io/response.ts";
+import { submitWrite } from "../../io/submit-write.ts";
 import { BulkWrite, withStored } from "../../../../core/routing/bulk-write.ts";
 import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
 import { decodeCursor, encodeCursor, cursor as cursorSchema, PAGE_BYTES } from "../list.ts";

@@ -16,8 +16,8 @@ import { runRouted, type Command, type CommandContext } from "../../../commands/
 import { CommandError } from "../../../commands/reply.ts";
 import { WAIT_AT_HOLDER } from "../../../commands/routing/copies.ts";
 import { HttpError, PROBLEM_KINDS, type ProblemName } from "../../../../net/http/errors.ts";
-import { json } from "../../exchange/response.ts";
-import { checkKey, expiresIn } from "../../exchange/value.ts";
+import { json } from "../../io/response.ts";
+import { checkKey, expiresIn } from "../../io/value.ts";
 import { etagOf } from "../conditions.ts";
 import { cursor, decodeCursor, encodeCursor } from "../list.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "../operation.ts";

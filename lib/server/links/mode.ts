@@ -1,4 +1,0 @@
-/** All that a node needs only with `--mqtt` (../modes.ts). */
-
-export { openBrokerAccess } from "../../net/mqtt/link.ts";
-export { linkToBroker } from "./broker.ts";
