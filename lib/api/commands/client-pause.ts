@@ -11,8 +11,11 @@ const DRAIN_MS_MAX = 1_000;
 const DRAIN_MS_MAX_WITH_SCRIPT = 5_000;
 const POLL_MS = 2;
 
-/** For the clients to hear of the new primary. Those that stay are then served through it. */
-const LEAVE_MS = 500;
+/**
+ * For the clients to hear of the new primary. Those that stay are then served through it. node-redis needs two to four times as long as the
+ * handover itself, and both are slow on a busy machine or a distant network.
+ */
+const LEAVE = { minMs: 500, maxMs: 3_000, perHandoverMs: 10 };
 
 export interface PausingHandover {
   /** Lets the handover go on. */
@@ -47,10 +50,12 @@ export class ClientPause {
     handover.onDrained();
     let hasMoved = false;
     while (this.#isNeeded) {
+      const beganMs = performance.now();
       while (handover.isRunning()) await sleep(POLL_MS);
       this.#isNeeded = false;
       hasMoved ||= handover.hasMoved();
-      if (hasMoved) await sleep(LEAVE_MS);
+      const scaledMs = LEAVE.perHandoverMs * (performance.now() - beganMs);
+      if (hasMoved) await sleep(Math.min(Math.max(scaledMs, LEAVE.minMs), LEAVE.maxMs));
       // On a busy machine the timer fires before the node has read that a client has closed.
       await afterInput();
     }

@@ -1,4 +1,6 @@
 /** Clients that push numbered jobs and pop them, with the manual's settings, and that must not notice a planned move or stop. */
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker, type ConnectionOptions } from "bullmq";
 import { Cluster, Redis } from "ioredis";
@@ -82,6 +84,40 @@ function startBullmq(t: Teardown, target: Target): Account {
   return account;
 }
 
+const LARGE = "x".repeat(100_000);
+const SLOW_PUSH = "for at = 1, 2e6 do end return redis.call('LPUSH', KEYS[1], ARGV[1])";
+
+/** Ways to push a job that keep a command unanswered for long. */
+const HEAVY_PUSHES: Record<string, (client: Redis, key: string, job: number) => Promise<unknown>> = {
+  transactions: (client, key, job) => client.multi().incr(`${key}:count`).lpush(key, job).exec(),
+  "large pipelines": (client, key, job) =>
+    Promise.all([...Array.from({ length: 10 }, () => client.set(`${key}:load`, LARGE)), client.lpush(key, job)]),
+  "slow scripts": (client, key, job) => client.eval(SLOW_PUSH, 1, key, job),
+};
+
+/** Sends a push and closes its side, as `nc -N` does. A job counts as acknowledged only with its reply. */
+async function pushAndClose(port: number, key: string, job: number): Promise<void> {
+  const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: true }).end(`LPUSH ${key} ${job}\r\n`);
+  const reply = await text(socket);
+  if (!reply.startsWith(":")) throw new Error(`the reply is ${JSON.stringify(reply)}`);
+}
+
+async function startHeavyClients(t: Teardown, target: Target, open: Open): Promise<Account[]> {
+  const client = keepOpen(new Redis({ ...target, ...IOREDIS })).on("error", () => undefined);
+  t.teardown(() => client.disconnect());
+  const senders = Object.entries(HEAVY_PUSHES).map(([key, send]) => [key, (job: number) => send(client, key, job)] as const);
+  const closing = (job: number) => pushAndClose(target.sentinels[job % target.sentinels.length]!.port, "closing", job);
+  const accounts: Account[] = [];
+  for (const [key, send] of [...senders, ["closing", closing] as const]) {
+    const account = new Account(key);
+    // At full speed they would starve the other clients.
+    push(t, account, (job) => send(job).finally(() => sleep(100)));
+    pop(t, account, key, await open(account));
+    accounts.push(account);
+  }
+  return accounts;
+}
+
 export async function startSentinelClients(t: Teardown, target: Target): Promise<Account[]> {
   const ioredis5 = onIoredis(t, () => keepOpen(new Redis5({ ...target, ...IOREDIS }) as unknown as Redis));
   const ioredis6 = onIoredis(t, () => keepOpen(new Redis({ ...target, ...IOREDIS })));
@@ -89,7 +125,8 @@ export async function startSentinelClients(t: Teardown, target: Target): Promise
   startProgram(t, python, [needTool("python3-redis"), `${FOLDER}/list_queue.py`, "produce"], environmentOf(target));
   pop(t, python, "jobs", await ioredis5(python));
   const lists = Object.entries({ "ioredis 5": ioredis5, "ioredis 6": ioredis6, "node-redis": onNodeRedis(t, target) });
-  return [...(await Promise.all(lists.map(([key, open]) => startList(t, key, open)))), python, startBullmq(t, target)];
+  const plain = await Promise.all(lists.map(([key, open]) => startList(t, key, open)));
+  return [...plain, python, startBullmq(t, target), ...(await startHeavyClients(t, target, ioredis6))];
 }
 
 /** Each of them waits for its node to return, and then sends again what was not answered. */

@@ -1,7 +1,7 @@
 /** A handover neither doubles a Redis command nor drops one silently, whatever has begun it. */
 import { once } from "node:events";
 import { connect } from "node:net";
-import { setImmediate as nextIteration } from "node:timers/promises";
+import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
 import { ClientPause } from "../../../lib/api/commands/client-pause.ts";
@@ -120,4 +120,14 @@ test("a pause reports a move although the role is back at its end, and no move a
     isAway = false;
     t.is(await ended, hasMoved);
   }
+});
+
+longTest("after a slow handover, clients get longer to leave", async (t) => {
+  const pause = new ClientPause();
+  let isRunning = true;
+  pause.hold({ onDrained: () => undefined, isRunning: () => isRunning, hasMoved: () => true });
+  await sleep(150);
+  isRunning = false;
+  t.is(await Promise.race([pause.ended, sleep(1_000, "still held")]), "still held");
+  await pause.ended;
 });
