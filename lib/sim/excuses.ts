@@ -1,7 +1,7 @@
 /**
  * The only reasons for which a check may leave a case unjudged. A case is one key, write or node in one period, and never a whole seed.
  *
- * Each reason repeats a sentence of examples/manual/guarantees.md, without its links, so the simulator excuses nothing that users are not
+ * Each reason repeats a sentence of the manual, without its links, so the simulator excuses nothing that users are not
  * told. test/README.md says which checks use it.
  */
 export const EXCUSES = {
@@ -15,10 +15,10 @@ export const EXCUSES = {
 
   // Time
   "time-guessed": "A TTL or a lock can end early or late if it runs while a node guesses the time, as after a reboot.",
-  "clocks-agree": "So it can if the clocks agree on another time, and the cluster follows them.",
+  "clocks-agree": "It can also do so if the clocks agree on another time, and the cluster follows them.",
   "time-delayed": "A node that took its time from a delayed message can be off by that delay.",
-  "removal-waits":
-    "Expired values can stay on the disk until the time is confirmed and shared, while a member is absent, or while a site's hubs are full.",
+  // The paragraph before this sentence is about absent members.
+  "removal-waits": "Expired values also stay on the disk until the time is confirmed and shared, and while a site's hubs are full.",
 
   // Members
   "cluster-renamed": "A node without peers drops its members when it starts under a new `--cluster` name.",

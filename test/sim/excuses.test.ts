@@ -8,10 +8,14 @@ import { listFiles, readText } from "../tidy/tree.ts";
 
 const NAMES = Object.keys(EXCUSES);
 
-test("each excuse repeats a sentence of the guarantees", (t) => {
-  const page = readText("examples/manual/guarantees.md").replace(/\[([^\]]*)\]\([^)]*\)|\*\*/g, "$1");
+test("each excuse repeats a sentence of the manual", (t) => {
+  const pages = listFiles("examples/manual").filter((path) => path.endsWith(".md"));
+  const manual = pages
+    .map(readText)
+    .join("\n")
+    .replace(/\[([^\]]*)\]\([^)]*\)|\*\*/g, "$1");
   t.deepEqual(
-    Object.values(EXCUSES).filter((sentence) => !page.includes(sentence)),
+    Object.values(EXCUSES).filter((sentence) => !manual.includes(sentence)),
     [],
   );
 });
