@@ -69,8 +69,8 @@ export async function restoreInto(client: Client, options: RestoreInto): Promise
   try {
     const folder = join(home, "data");
     const backup = await restoreBackup({ file, input, folder, stopping, onProgress }).catch((error: unknown) => {
-      if (!(error instanceof ConcordError)) throw error;
-      throw filesFailure(new ConcordError(error.code, error.message.replace(/name another folder$/, "$& with the variable TMPDIR")));
+      if (!(error instanceof ConcordError) || error.code !== "disk-full") throw filesFailure(error);
+      throw filesFailure(new ConcordError(error.code, `${error.message}. The variable TMPDIR names the temporary folder`));
     });
     // At the backup's time, the node still shows the keys that have expired since.
     const begunMs = Date.parse(backup.begun);

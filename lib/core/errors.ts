@@ -47,6 +47,24 @@ export type ErrorCode =
   /** A peer did not reply, or its reply violated the protocol. */
   | "peer-failed";
 
+/** The limits that Redis does not have. A node counts the commands that it refuses at each (lib/api/commands/refusals.ts). */
+export type Limit =
+  | "value-size"
+  | "key-length"
+  | "key-policy"
+  | "reply-size"
+  | "write-size"
+  | "number-range"
+  | "cursor"
+  | "script"
+  | "busy"
+  | "cross-slot"
+  | "list-position"
+  | "name-length"
+  | "database"
+  | "in-transaction"
+  | "unsupported";
+
 export class ConcordError extends Error {
   readonly code: ErrorCode;
   /** The zero-based index of the rejected operation in a batch. */
@@ -55,11 +73,13 @@ export class ConcordError extends Error {
   readonly tokens: readonly string[] | undefined;
   /** How many operations of the request are known to be stored despite the error. */
   readonly stored: number;
+  /** By default that of the cause. */
+  readonly limit: Limit | undefined;
 
   constructor(
     code: ErrorCode,
     message: string,
-    options: ErrorOptions & Partial<Pick<ConcordError, "operation" | "tokens" | "stored">> = {},
+    options: ErrorOptions & Partial<Pick<ConcordError, "operation" | "tokens" | "stored" | "limit">> = {},
   ) {
     super(message, "cause" in options ? { cause: options.cause } : undefined);
     this.name = "ConcordError";
@@ -67,6 +87,7 @@ export class ConcordError extends Error {
     this.operation = options.operation;
     this.tokens = options.tokens;
     this.stored = options.stored ?? options.tokens?.length ?? 0;
+    this.limit = options.limit ?? (options.cause instanceof ConcordError ? options.cause.limit : undefined);
   }
 }
 
@@ -79,5 +100,12 @@ export function assert(condition: unknown, message: string): asserts condition {
 export class NoPrimaryError extends ConcordError {
   constructor(message: string) {
     super("unavailable", message);
+  }
+}
+
+/** Damage whose message already says what to do. */
+export class ExplainedDamageError extends ConcordError {
+  constructor(message: string, options?: ErrorOptions) {
+    super("damaged", message, options);
   }
 }

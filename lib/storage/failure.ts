@@ -4,7 +4,7 @@
  * LMDB reports an errno, or its own code from −30799 upwards. Node's file functions report a name such as ENOSPC.
  */
 import { constants, userInfo } from "node:os";
-import { ConcordError } from "../core/errors.ts";
+import { ConcordError, ExplainedDamageError } from "../core/errors.ts";
 import { fileError, systemError } from "../core/system-errors.ts";
 import { diskSpace } from "./disk-space.ts";
 
@@ -36,12 +36,12 @@ export function recoveryAdvice(folder: string): string {
 }
 
 export function damagedStore(folder: string, detail: string, cause?: unknown): ConcordError {
-  return new ConcordError("damaged", `the data in ${folder} is damaged (${detail.trim()}): ${recoveryAdvice(folder)}`, { cause });
+  return new ExplainedDamageError(`the data in ${folder} is damaged (${detail.trim()}): ${recoveryAdvice(folder)}`, { cause });
 }
 
 /** Adds the folder and recovery advice to a `damaged` error from a higher layer. Returns other errors unchanged. */
 export function withRecoveryAdvice(folder: string | undefined, error: unknown): unknown {
-  const isBare = error instanceof ConcordError && error.code === "damaged" && !/ start /.test(error.message);
+  const isBare = error instanceof ConcordError && error.code === "damaged" && !(error instanceof ExplainedDamageError);
   return isBare && folder !== undefined ? damagedStore(folder, error.message, error) : error;
 }
 

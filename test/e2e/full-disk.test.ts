@@ -277,7 +277,7 @@ testWithSmallDisk("restore reports a full temporary folder, and explains how to 
   const [unshare, ...mount] = withSmallDisk(folder, MIB);
   const { status, stderr } = spawnSync(unshare, [...mount, "env", `TMPDIR=${folder}`, ...restoring], { cwd: ROOT, encoding: "utf8" });
   t.is(status, 4);
-  t.regex(stderr, /free some space, or name another folder with the variable TMPDIR/);
+  t.regex(stderr, /free some space, or name another folder\. The variable TMPDIR/);
 });
 
 testWithSmallDisk("a full shop fetches what it cannot store once, its hub names the disk, and free space ends the wait", async (t) => {

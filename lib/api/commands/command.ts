@@ -242,8 +242,8 @@ export function parseInteger(arg: Buffer): number {
   const text = arg.toString("latin1");
   const number = /^-?\d{1,16}$/.test(text) ? Number(text) : NaN;
   if (Number.isSafeInteger(number)) return number;
-  const difference = /^-?\d{16,19}$/.test(text) ? ", not 2^63 - 1" : "";
-  throw new CommandError(`ERR value is not an integer or out of range: the maximum is 2^53 - 1${difference}`);
+  const message = "ERR value is not an integer or out of range: the maximum is 2^53 - 1";
+  throw /^-?\d{16,19}$/.test(text) ? new CommandError(`${message}, not 2^63 - 1`, "number-range") : new CommandError(message);
 }
 
 /** Throws CommandError. */

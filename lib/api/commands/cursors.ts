@@ -85,7 +85,10 @@ export class Cursors {
     const after = this.use(cursor) ?? (Number(cursor) < INT_MAX ? this.use(String(this.#high + Number(cursor))) : undefined);
     // A scan may repeat keys, so it can start again. But a pool of connections to several nodes would do that for ever.
     if (after !== undefined || cursor === "0" || scansAtOneNode(keyspace, key)) return after;
-    throw new CommandError("ERR invalid cursor: it has expired, or came from another node or before a restart; start again with 0");
+    throw new CommandError(
+      "ERR invalid cursor: it has expired, or came from another node or before a restart; start again with 0",
+      "cursor",
+    );
   }
 }
 

@@ -18,7 +18,8 @@ const STEPS_PER_CHARACTER = 16;
 
 /** Throws CommandError. */
 export function parseGlob(pattern: string): Glob {
-  if (pattern.length > PATTERN_CHARS_MAX) throw new CommandError(`ERR a pattern is limited to ${PATTERN_CHARS_MAX} characters`);
+  if (pattern.length > PATTERN_CHARS_MAX)
+    throw new CommandError(`ERR a pattern is limited to ${PATTERN_CHARS_MAX} characters`, "name-length");
   const prefix = literalPrefixOf(pattern);
   if (pattern === `${prefix}*`) return { prefix, matches: (text) => text.startsWith(prefix) };
   const parts = partsOf([...pattern]);
@@ -39,7 +40,7 @@ function matchesAll(parts: readonly Part[], text: readonly string[]): boolean {
   let star = -1;
   let starAt = 0;
   for (let steps = STEPS_PER_CHARACTER * (text.length + parts.length); at < text.length; steps--) {
-    if (steps === 0) throw new CommandError("ERR the pattern takes too long to match: shorten the part after a *");
+    if (steps === 0) throw new CommandError("ERR the pattern takes too long to match: shorten the part after a *", "name-length");
     const wanted = parts[part];
     if (wanted === "any") {
       star = part++;

@@ -30,6 +30,7 @@ import { changeKey } from "./transactions/atomic.ts";
 import { readInTurns } from "./transactions/long-read.ts";
 import { nextTurn } from "../../runtime/turns.ts";
 import { ALL_DATABASES, keyOf } from "./values.ts";
+import { unknownSubcommand } from "./unsupported.ts";
 
 export const KEY_COMMANDS: readonly Command[] = [
   deleteCommand("DEL"),
@@ -123,7 +124,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     about: "Returns the size of a key and its value in bytes; for a collection an estimate",
     run({ values }, [what, key, ...options]) {
       const [word, advice] = [optionName(what), "MEMORY takes USAGE key [SAMPLES count]"];
-      if (word !== "USAGE") throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': ${advice}`);
+      if (word !== "USAGE") throw unknownSubcommand("MEMORY", word, advice);
       if (key === undefined) throw new CommandError(`ERR wrong number of arguments for 'memory|usage' command: ${advice}`);
       if (options.length > 0 && (optionName(options[0]) !== "SAMPLES" || options.length !== 2)) throw syntaxError(advice);
       const current = values.get(key);
@@ -140,7 +141,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     run({ values }, [what, key]) {
       const word = optionName(what);
       if (word !== "ENCODING" && word !== "REFCOUNT")
-        throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': OBJECT takes ENCODING and REFCOUNT; reads are not tracked`);
+        throw unknownSubcommand("OBJECT", word, "OBJECT takes ENCODING and REFCOUNT; reads are not tracked");
       const current = values.get(key!);
       if (current === undefined) return null;
       return word === "REFCOUNT" ? 1 : ENCODINGS[values.kindOf(keyOf(key!), current)];
@@ -365,7 +366,7 @@ async function allKeys(store: CommandContext, [pattern]: readonly Buffer[]): Pro
   for await (const matching of matchingKeys(store, parseKeyPattern(pattern!))) {
     budget.spend(0, sizeOfReply(matching));
     for (const key of matching) keys.add(key);
-    if (keys.size > KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
+    if (keys.size > KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`, "reply-size");
   }
   return [...keys].map(keyReply);
 }

@@ -54,8 +54,8 @@ async function increment(store: CommandContext, key: Buffer, by: Amount, redisTe
     if (!(error instanceof ConcordError) || error.code !== "invalid" || error instanceof CollectionError) throw error;
     // The store reports a collection itself, unless it is a whole value. One that is there now came from a later command of the pipeline.
     if (store.drafts !== undefined || store.values.get(key)?.collection === undefined) checkString(store, key);
-    const { message } = error;
-    throw new CommandError(`ERR ${message.startsWith("the sum") ? "increment or decrement would overflow" : redisText}: ${message}`);
+    const { message, limit } = error;
+    throw new CommandError(`ERR ${limit === "number-range" ? "increment or decrement would overflow" : redisText}: ${message}`, limit);
   }
 }
 
@@ -72,5 +72,5 @@ export function floatOf(arg: Buffer): Decimal {
   if (number !== undefined) return number;
   if (/^[+-]?(?:inf(?:inity)?|nan)$/i.test(text)) throw new CommandError("ERR value is NaN or Infinity: no sum would produce a number");
   if (roundedFloat(text) === undefined) throw new CommandError("ERR value is not a valid float");
-  throw new CommandError("ERR increment or decrement would overflow: the sum would be over 2^53 - 1");
+  throw new CommandError("ERR increment or decrement would overflow: the sum would be over 2^53 - 1", "number-range");
 }

@@ -2,7 +2,7 @@
  * Reply types, and their encoding in RESP2 and RESP3. Every client supports RESP2. RESP3 is selected with HELLO 3, and adds types for null,
  * maps and sets.
  */
-import { ConcordError, NoPrimaryError, type ErrorCode } from "../../core/errors.ts";
+import { ConcordError, NoPrimaryError, type ErrorCode, type Limit } from "../../core/errors.ts";
 import { CollectionError, type CollectionErrorReason } from "../../core/interface/collections.ts";
 import { StillCopyingError } from "../../core/routing/first-copy.ts";
 
@@ -65,7 +65,18 @@ export const NULL_ARRAY = new Status("null array");
 export const OK = new Status("OK");
 
 /** An error reply, thrown or returned. The first word of the message is a code for programs, such as ERR or WRONGTYPE. */
-export class CommandError extends Error {}
+export class CommandError extends Error {
+  /** Set if Redis would not give this error. */
+  readonly limit: Limit | undefined;
+  /** What was refused, if that is only a part of the command, such as CLIENT TRACKING. It never holds a key or a value. */
+  readonly part: string | undefined;
+
+  constructor(message: string, limit?: Limit, part?: string) {
+    super(message);
+    this.limit = limit;
+    this.part = part;
+  }
+}
 
 /** A string is sent as UTF-8. */
 export type Reply =
@@ -97,6 +108,8 @@ const ERROR_PREFIXES: { readonly [code in ErrorCode]?: string } = {
   "cross-slot": "CROSSSLOT",
 };
 
+const LIMITS_BY_CODE: { readonly [code in ErrorCode]?: Limit } = { overloaded: "busy", "cross-slot": "cross-slot" };
+
 const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
 
 /** Throws a reply that is an error. */
@@ -124,8 +137,9 @@ export function toCommandError(error: unknown): CommandError | undefined {
   if (error instanceof StillCopyingError) return new CommandError(`LOADING ${error.message}`);
   // go-redis sends a whole pipeline again if its first reply has this word, so no later command of the pipeline may have run.
   if (error instanceof NoPrimaryError) return new CommandError(`CLUSTERDOWN ${error.message}`);
-  if (error instanceof CollectionError) return new CommandError(COLLECTION_ERRORS[error.reason] ?? `ERR ${error.message}`);
-  return error instanceof ConcordError ? new CommandError(`${ERROR_PREFIXES[error.code] ?? "ERR"} ${error.message}`) : undefined;
+  if (error instanceof CollectionError) return new CommandError(COLLECTION_ERRORS[error.reason] ?? `ERR ${error.message}`, error.limit);
+  if (!(error instanceof ConcordError)) return undefined;
+  return new CommandError(`${ERROR_PREFIXES[error.code] ?? "ERR"} ${error.message}`, error.limit ?? LIMITS_BY_CODE[error.code]);
 }
 
 /** Counted for each element, so that a limit on bytes also bounds the number of objects. */

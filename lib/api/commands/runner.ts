@@ -23,10 +23,10 @@ import { ClientPause } from "./client-pause.ts";
 import { Cursors } from "./cursors.ts";
 import { argumentsIn } from "./databases.ts";
 import { createKeyEvents } from "./pubsub/key-events.ts";
-import { unknownCommandMessage } from "./unsupported.ts";
+import { unknownCommand } from "./unsupported.ts";
 import { RecentPops } from "./recent-pops.ts";
 import { Refusals } from "./refusals.ts";
-import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts";
+import { NULL_ARRAY, toCommandError, type Reply } from "./reply.ts";
 import { fetchingFirst } from "./routing/fetch-first.ts";
 import { runForwarded } from "./routing/receive.ts";
 import { createCommandRouting } from "./routing/routed-commands.ts";
@@ -106,7 +106,7 @@ export function createCommandRunner({
     },
     async run(name, args, client) {
       const command = COMMANDS.get(name.toUpperCase());
-      if (command === undefined) throw new CommandError(unknownCommandMessage(name.toUpperCase()));
+      if (command === undefined) throw unknownCommand(name.toUpperCase());
       checkArity(command, args);
       try {
         const reply = await runRouted({ ...store, client }, command, argumentsIn(0, command, args.map(bytesOf)));

@@ -176,7 +176,10 @@ export const STRING_COMMANDS: readonly Command[] = [
       const start = parseInteger(offset!);
       if (start < 0) throw new CommandError("ERR offset is out of range");
       if (start + part!.length > store.valueBytesMax)
-        throw new CommandError(`ERR string exceeds maximum allowed size: a value is limited to ${store.valueBytesMax} bytes (--max-value)`);
+        throw new CommandError(
+          `ERR string exceeds maximum allowed size: a value is limited to ${store.valueBytesMax} bytes (--max-value)`,
+          "value-size",
+        );
       return changeKey(store, key!, (current, name) => {
         const before = read(store, name, current) ?? EMPTY;
         if (part!.length === 0) return { reply: before.length };

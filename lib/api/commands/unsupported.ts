@@ -1,4 +1,5 @@
 /** Redis commands that Concord does not support, with the reason and an alternative for each group. */
+import { CommandError } from "./reply.ts";
 
 const PLACES = "geo commands are left out: keep geohashes as scores in a sorted set";
 const SWAP = "a database is a key prefix: use MOVE for each key";
@@ -16,13 +17,23 @@ const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
   [/^RESET$/, "open a new connection instead"],
 ];
 
+/** Redis's commands and subcommands that a node lacks without a reason of its own. Other unknown names are mistakes, which Redis refuses too. */
+const LACKED_COMMANDS = /^(?:LCS|HGETEX|HGETDEL|B?G?SAVE|LASTSAVE|BGREWRITEAOF|MODULE|REPLICAOF|SLAVEOF)$/;
+const LACKED_SUBCOMMANDS =
+  /^(?:FREQ|IDLETIME|UNBLOCK|(?:UN)?PAUSE|TRACKINGINFO|GETREDIR|NO-EVICT|NO-TOUCH|STATS|MALLOC-STATS|PURGE|DOCTOR|GRAPH)$/;
+
 /** The error for a command that is not in the table. */
-export function unknownCommandMessage(name: string): string {
+export function unknownCommand(name: string): CommandError {
   const why = REASONS.find(([names]) => names.test(name))?.[1];
   const shown = name.slice(0, 40);
-  return why === undefined
-    ? `ERR unknown command '${shown}': COMMAND lists the supported commands`
-    : `ERR ${shown} is not supported: ${why}`;
+  if (why !== undefined) return new CommandError(`ERR ${shown} is not supported: ${why}`, "unsupported");
+  const limit = LACKED_COMMANDS.test(name) ? "unsupported" : undefined;
+  return new CommandError(`ERR unknown command '${shown}': COMMAND lists the supported commands`, limit);
+}
+
+export function unknownSubcommand(command: string, word: string, advice: string): CommandError {
+  const message = `ERR unknown subcommand '${word.slice(0, 40)}': ${advice}`;
+  return LACKED_SUBCOMMANDS.test(word) ? new CommandError(message, "unsupported", `${command} ${word}`) : new CommandError(message);
 }
 
 export const SUBSCRIBED_MODE_HINT =

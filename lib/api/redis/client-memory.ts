@@ -17,6 +17,7 @@ export const QUEUED_BYTES_MIN = 1_024;
 export const TRANSACTION_TOO_LARGE = new CommandError(
   `ERR the commands and watched keys of a transaction are limited to ${TRANSACTION_BYTES_MAX} bytes, ` +
     `at least ${QUEUED_BYTES_MIN} for each command: split it, or send a pipeline without MULTI`,
+  "write-size",
 );
 
 /** It includes the messages in inboxes, which have a lower bound of their own. The largest reply must fit. */

@@ -10,7 +10,7 @@ import type { RingRoutes } from "../../core/interface/ring-status.ts";
 import { slotOf, SLOTS, slotsOf } from "../../core/partitions/slots.ts";
 import { MANY, NO_KEYS, optionName } from "../commands/command.ts";
 import { CommandError, OK, type Reply } from "../commands/reply.ts";
-import { unknownCommandMessage } from "../commands/unsupported.ts";
+import { unknownCommand } from "../commands/unsupported.ts";
 import type { ClusterSupport, SessionCommand } from "./session-types.ts";
 
 interface Shard {
@@ -63,7 +63,7 @@ export const STANDALONE: ClusterSupport = {
   commands: ON_EVERY_NODE,
   run(name) {
     if (ON_EVERY_NODE.some((command) => command.name === name)) return OK;
-    throw new CommandError(unknownCommandMessage(name));
+    throw unknownCommand(name);
   },
 };
 

@@ -197,5 +197,5 @@ export class CommandReader {
 }
 
 function tooLarge(problem: string): CommandError {
-  return new CommandError(`ERR Protocol error: ${problem}`);
+  return new CommandError(`ERR Protocol error: ${problem}`, "write-size");
 }

@@ -79,7 +79,9 @@ export function removesAbsent({ change, before }: Step): boolean {
 
 export function checkChangeCount(count: number): void {
   if (count <= MEMBER_CHANGES_MAX) return;
-  throw new ConcordError("too-large", `one write can change at most ${MEMBER_CHANGES_MAX} members of a collection; split it into several`);
+  throw new ConcordError("too-large", `one write can change at most ${MEMBER_CHANGES_MAX} members of a collection; split it into several`, {
+    limit: "write-size",
+  });
 }
 
 /**
@@ -141,7 +143,7 @@ function sumOf(before: CollectionMember | undefined, by: number | string): strin
   const added = isWhole && !Number.isSafeInteger(by) ? undefined : decimalOf(String(by));
   const sum = added && addDecimals(number, added);
   if (sum === undefined || !isCountable(number) || !isCountable(sum))
-    throw new CollectionError("overflow", "the sum would be over 2^53 - 1");
+    throw new CollectionError("overflow", "the sum would be over 2^53 - 1", "number-range");
   return textOfDecimal(sum);
 }
 
@@ -176,7 +178,9 @@ export function* copyOf(collection: Collection, nowMs: number): Steps<Collection
   const { type } = collection;
   const refusal = (limit: string): ConcordError => {
     const advice = `read it in pages with ${PAGED_BY[type]}, and write each page to the new key`;
-    return new ConcordError("too-large", `a collection of over ${limit} cannot be renamed, moved or copied at once; ${advice}`);
+    return new ConcordError("too-large", `a collection of over ${limit} cannot be renamed, moved or copied at once; ${advice}`, {
+      limit: "write-size",
+    });
   };
   if (collection.count > MEMBER_CHANGES_MAX) throw refusal(`${MEMBER_CHANGES_MAX} members`);
   let bytes = 0;

@@ -141,6 +141,7 @@ export function idBetween(left: string, right: string, suffix: string): string {
   throw new ConcordError(
     "too-large",
     "too many elements were inserted at this place of the list; copy the list to another key to renumber it",
+    { limit: "list-position" },
   );
 }
 

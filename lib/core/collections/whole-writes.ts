@@ -24,7 +24,7 @@ interface Expiry {
 
 /** Throws for any other type, with `why` as the reason. */
 export function wholeWritesOf({ steps, result }: Plan, why: string, { expiresAtMs, keptExpiryMs }: Expiry): WholeWrites {
-  const parts = partsPolicyOf(result.type, why);
+  const parts = partsPolicyOf(result.type, why, "key-length");
   const writtenIds = new Set(steps.filter((step) => !staysIncrement(step)).map(({ id }) => id));
   const written = steps.filter(({ id }) => writtenIds.has(id));
   const counted = steps.filter(({ id }) => !writtenIds.has(id));

@@ -12,6 +12,7 @@ import { bytesOfText, membersInJson, textOfBytes } from "./member-json.ts";
 import { idOf } from "./ids.ts";
 import { ChangedSource, sourceOf, type MemberSource } from "./source.ts";
 import { CollectionView } from "./view.ts";
+import type { Limit } from "../errors.ts";
 
 const OPEN_OBJECT = 0x7b;
 const OPEN_ARRAY = 0x5b;
@@ -63,9 +64,9 @@ const parseWhole = cachedParser((value): MemberSource => {
 });
 
 /** The policy under which a whole value of this type merges. `because` completes the error for a type that has none. */
-export function partsPolicyOf(type: CollectionType, because: string): PartsPolicy {
+export function partsPolicyOf(type: CollectionType, because: string, limit: Limit): PartsPolicy {
   if (canBeWhole(type)) return type === "hash" ? "fields" : "union";
-  throw new CollectionError("unsupported", `this key cannot hold a ${TYPE_NAMES[type]}: ${because}`);
+  throw new CollectionError("unsupported", `this key cannot hold a ${TYPE_NAMES[type]}: ${because}`, limit);
 }
 
 /** The expiry times, by field name, that a whole value must be told after these steps; 0 means never. */

@@ -14,11 +14,11 @@ export const TTL_MAX_MS = 100 * 366 * 86_400_000;
 
 /** Returns the key as a byte string. */
 export function checkKey(key: string): EntryKey {
-  if (key === "") throw new ConcordError("invalid", "the key is empty; a key has 1 to 1024 bytes");
+  if (key === "") throw new ConcordError("invalid", "the key is empty; a key has 1 to 1024 bytes", { limit: "key-length" });
   const bytes = keyToBytes(key);
   if (bytes.length > KEY_BYTES_MAX) {
     const what = isBinaryKey(bytes) ? "the key is not UTF-8, and its spelling as text" : "the key";
-    throw new ConcordError("too-large", `${what} has ${bytes.length} bytes; the limit is ${KEY_BYTES_MAX}`);
+    throw new ConcordError("too-large", `${what} has ${bytes.length} bytes; the limit is ${KEY_BYTES_MAX}`, { limit: "key-length" });
   }
   checkNotReserved(bytes);
   return bytes;
@@ -66,7 +66,10 @@ export function checkCollectionWrite(
     policy !== "agreed" &&
     policy !== (type === "hash" ? "fields" : type === "set" ? "union" : "")
   )
-    throw invalid(`the merge policy of this key is ${policy}, so its value must be ${NEEDS[policy]}`);
+    throw new ConcordError("invalid", `the merge policy of this key is ${policy}, so its value must be ${NEEDS[policy]}`, {
+      operation,
+      limit: "key-policy",
+    });
   for (const change of changes) {
     const json = "json" in change ? change.json : undefined;
     const checked = json === undefined ? undefined : validateJson(json);
@@ -75,10 +78,13 @@ export function checkCollectionWrite(
     const name = "name" in change && type !== "list" && type !== "stream" ? change.name.length : 0;
     if (Math.max(name, value) > bytesMax && change.kind !== "remove") {
       const message = `a member has ${Math.max(name, value)} bytes; the limit on this node is ${bytesMax} (--max-value)`;
-      throw new ConcordError("too-large", message, { operation });
+      throw new ConcordError("too-large", message, { operation, limit: "value-size" });
     }
     if (name + value > MEMBER_BYTES_MAX)
-      throw new ConcordError("too-large", `a name and its value can have ${MEMBER_BYTES_MAX} bytes together`, { operation });
+      throw new ConcordError("too-large", `a name and its value can have ${MEMBER_BYTES_MAX} bytes together`, {
+        operation,
+        limit: "value-size",
+      });
   }
 }
 

@@ -5,7 +5,7 @@
  * Write: `kv.write([{ key, collection: { type, changes } }])`, with a condition if the changes depend on a read. The receipt reports what
  * each change found, so HSET or LPUSH needs no read. A delete, a touch and a write of a value work on a collection as on any key.
  */
-import { ConcordError } from "../errors.ts";
+import { ConcordError, type Limit } from "../errors.ts";
 
 export const COLLECTION_TYPES = ["hash", "set", "zset", "list", "stream"] as const;
 
@@ -128,8 +128,8 @@ export type CollectionErrorReason =
 export class CollectionError extends ConcordError {
   readonly reason: CollectionErrorReason;
 
-  constructor(reason: CollectionErrorReason, message: string) {
-    super("invalid", message);
+  constructor(reason: CollectionErrorReason, message: string, limit?: Limit) {
+    super("invalid", message, { limit });
     this.reason = reason;
   }
 }

@@ -17,7 +17,9 @@ export const UNREAD_BYTES_MAX = 128 * 1024 * 1024;
 /** Refuses a whole request or transaction, before it has written anything. */
 export class OverBudgetError extends ConcordError {
   constructor(limit: string) {
-    super("too-large", `one request can read or return at most ${limit}: ask for fewer keys, or for a collection in pages`);
+    super("too-large", `one request can read or return at most ${limit}: ask for fewer keys, or for a collection in pages`, {
+      limit: "reply-size",
+    });
   }
 }
 

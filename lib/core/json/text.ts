@@ -43,7 +43,10 @@ function jsonBytes(text: string): number {
 export function checkBytes(value: Uint8Array, json: boolean, bytesMax: number, operation: number): void {
   const bytes = bytesOver(value, json, bytesMax);
   if (bytes === undefined) return;
-  throw new ConcordError("too-large", `the value has ${bytes} bytes; the limit on this node is ${bytesMax}`, { operation });
+  throw new ConcordError("too-large", `the value has ${bytes} bytes; the limit on this node is ${bytesMax}`, {
+    operation,
+    limit: "value-size",
+  });
 }
 
 /** Returns the size of a value if it is over the limit, else undefined. `json` is true if the value is JSON. */

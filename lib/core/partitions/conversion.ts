@@ -11,7 +11,7 @@ import { CLEARING } from "../collections/rows.ts";
 import { decodeSiblings } from "../data/codec.ts";
 import { ENTRY, EXPIRY, INDEX, keyOfRow, MARK, META, prefixEnd, SEVERAL, type EntryKey } from "../data/layout.ts";
 import { Tally } from "../data/tally.ts";
-import { ConcordError } from "../errors.ts";
+import { ExplainedDamageError } from "../errors.ts";
 import type { Storage, StorageChange, StorageKey } from "../ports.ts";
 import { RowPack } from "../rows/row-pack.ts";
 import { rowsOfContext } from "../rows/context-rows.ts";
@@ -120,7 +120,7 @@ async function copyRows(storage: Storage, store: Store, partitions: number, onPr
   }
   const rest = store.dotRoot.clone();
   for (const { dotRoot } of tallies) rest.subtract(dotRoot.toHash());
-  if (!rest.isZero) throw new ConcordError("damaged", "the disk lost values while they were divided into partitions; start the node again");
+  if (!rest.isZero) throw new ExplainedDamageError("the disk lost values while they were divided into partitions; start the node again");
   return tallies;
 }
 

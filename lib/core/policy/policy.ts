@@ -21,7 +21,7 @@ import { concurrentHyperLogLogs, unionOf } from "./hyperloglog.ts";
 import { CONTENT_TYPE_PREFIX, type PolicyName } from "./names.ts";
 import { FORMATS, isStored, policyHeld, policyOf, textOf, type PolicyWrite, type Stored } from "./stored.ts";
 
-export { increment, incrementFields, incrementFieldsError, incrementError as incrementError } from "./stored.ts";
+export { increment, incrementFields, incrementFieldsError, incrementError } from "./stored.ts";
 export type { Expiries, Increments, PolicyWrite, Stored } from "./stored.ts";
 
 /** What a key shows. */

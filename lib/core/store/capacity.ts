@@ -18,7 +18,7 @@ export function checkPolicyWriteCapacity(held: Siblings, value: Uint8Array, alon
   const bytes = values.reduce((sum, { length }) => sum + length, value.length);
   if (bytes <= ENTRY_BYTES_MAX) return;
   const message = `the key's values and the new value take ${bytes} bytes together; the limit is ${ENTRY_BYTES_MAX} (delete the key to start again)`;
-  throw new ConcordError("too-large", message);
+  throw new ConcordError("too-large", message, { limit: "value-size" });
 }
 
 /** Limit on the total size of a key's values, for merges from peers. A key of this size still fits into one message. */
@@ -27,7 +27,7 @@ export const MERGED_BYTES_MAX = 12 * 1024 * 1024;
 /** Throws `too-large` if the value does not fit beside the kept siblings. `alongside`: other values from the same request. */
 export function checkWriteCapacity(kept: Siblings, value: Uint8Array, alongside: readonly Uint8Array[] = []): void {
   const problem = writeCapacityError(kept, value, alongside);
-  if (problem !== undefined) throw new ConcordError("too-large", problem);
+  if (problem !== undefined) throw new ConcordError("too-large", problem, { limit: "value-size" });
 }
 
 export function writeCapacityError(kept: Siblings, value: Uint8Array, alongside: readonly Uint8Array[] = []): string | undefined {

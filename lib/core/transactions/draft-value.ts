@@ -75,7 +75,7 @@ function sumAfter(current: KvValue | undefined, by: Increment["by"], at: number)
   const held: Sibling[] = current === undefined ? [] : [{ ...SIBLING, contentType: current.contentType, value: current.value }];
   const amount = typeof by === "object" ? new Map([...by].map(([name, one]) => [name, String(one)])) : by;
   const problem = typeof amount === "object" ? incrementFieldsError(held, amount, 0) : incrementError(held, amount);
-  if (problem !== undefined) throw new ConcordError("invalid", problem, { operation: at });
+  if (problem !== undefined) throw new ConcordError("invalid", problem.message, { operation: at, cause: problem });
   const stored = typeof amount === "object" ? incrementFields({ held, ...NEXT }, amount) : increment(held, NEXT.dot, amount);
   const { contentType, value } = show("latest", [{ ...SIBLING, ...NEXT, ...stored }], 0)!;
   return { contentType, value, rule: typeof by === "object" ? "fields" : "counter" };

@@ -47,7 +47,7 @@ export function setsTtl({ ttlMs, removesTtl }: Members): boolean {
 export function asWholeValue(plan: MembersPlan, operation: Members, current: KvValue | undefined, nowMs: number): Put | Delete {
   const { steps, result, held } = plan;
   const { key } = operation;
-  const parts = partsPolicyOf(result.type, "it is under an agreed prefix");
+  const parts = partsPolicyOf(result.type, "it is under an agreed prefix", "key-policy");
   if (result.count === 0) return { kind: "delete", key };
   const value = jsonOf(new CollectionView(result));
   const ttlUntil = (atMs: number): number | undefined => (atMs === 0 ? undefined : Math.max(1, atMs - nowMs));

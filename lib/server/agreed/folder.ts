@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { ConcordError } from "../../core/errors.ts";
+import { ExplainedDamageError, ConcordError } from "../../core/errors.ts";
 import { fileError } from "../../core/system-errors.ts";
 import { replaceFileDurably } from "../../storage/atomic-file.ts";
 import { PREFIXES_FILE, RESTORED_AGREED_FILE } from "../../storage/folder.ts";
@@ -26,7 +26,7 @@ async function readPrefixes(path: string): Promise<string[]> {
     .then((text) => (JSON.parse(text) as { prefixes?: unknown }).prefixes)
     .catch(() => undefined);
   if (Array.isArray(prefixes) && prefixes.every((prefix) => typeof prefix === "string")) return prefixes;
-  throw new ConcordError("damaged", `${path} cannot be read: delete it and start with --agree, and the node fetches the list again`);
+  throw new ExplainedDamageError(`${path} cannot be read: delete it and start with --agree, and the node fetches the list again`);
 }
 
 /** Durable when it resolves. */

@@ -107,15 +107,15 @@ export type Notice = { readonly task: number } & (
   | { readonly kind: "moved"; readonly partitions: readonly Partition[] }
 );
 
-export interface SentError extends Pick<ConcordError, "message" | "operation" | "tokens"> {
+export interface SentError extends Pick<ConcordError, "message" | "operation" | "tokens" | "limit"> {
   readonly code: ErrorCode;
   readonly reason: CollectionErrorReason | undefined;
   readonly stored?: number;
 }
 
 export function sentError(error: ConcordError): SentError {
-  const { code, message, operation, tokens, stored } = error;
-  return { code, message, operation, tokens, stored, reason: error instanceof CollectionError ? error.reason : undefined };
+  const { code, message, operation, tokens, stored, limit } = error;
+  return { code, message, operation, tokens, stored, limit, reason: error instanceof CollectionError ? error.reason : undefined };
 }
 
 /** Why a node refuses the calls that were meant for another. Peers match these words. */
@@ -124,9 +124,9 @@ export const WRONG_NODE = "another node has its address";
 /** Returns the result, or throws the error. */
 export function unwrap({ result, error }: CallOutcome): unknown {
   if (error === undefined) return result;
-  const { code, message, operation, tokens, reason, stored = tokens?.length ?? 0 } = error;
+  const { code, message, operation, tokens, reason, limit, stored = tokens?.length ?? 0 } = error;
   const rebuilt = reason === undefined ? new ConcordError(code, message) : new CollectionError(reason, message);
-  throw Object.assign(rebuilt, { operation, tokens, stored });
+  throw Object.assign(rebuilt, { operation, tokens, stored, limit });
 }
 
 export function isWrite(call: Call | WatchCall): boolean {

@@ -139,7 +139,7 @@ test("doctor names the part of a command that a node lacks", async (t) => {
     ["CONFIG SET maxmemory 5", "CONFIG SET"],
     ["MODULE LIST", "MODULE"],
     ["MEMORY STATS", "MEMORY STATS"],
-    ["EVAL redis.setresp(3) 0", "EVAL with redis.setresp(3)"],
+    ["EVAL redis.setresp(3) 0", "redis.setresp(3)"],
   ] as const) {
     await send(line);
     t.like(await findingsAt(node), [{ what: `${node.name} refused ${name}, which Redis would accept` }], line);
@@ -158,7 +158,7 @@ testInModes("doctor names a refused command and its remedy, at the client's node
 test("a refusal is reported for an hour, and stays in the count", (t) => {
   let nowMs = 0;
   const refusals = new Refusals(() => nowMs, undefined);
-  refusals.note("\n", new CommandError("BUSY other scripts keep this node busy; try again"));
+  refusals.note("\n", new CommandError("BUSY other scripts keep this node busy; try again", "busy"));
   nowMs = 3_599_000;
   t.like(refusals.ofLastHour(), [{ limit: "busy", last: { command: "a command", atMs: 0 } }]);
   nowMs = 3_601_000;
@@ -192,5 +192,5 @@ longTest("nodes converge on concurrent values that are too large to keep togethe
   for (const { proxy } of nodes) proxy.end();
   await until("the nodes agree", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash(), nodes);
   t.is(await clients[0]!("GETRANGE film 0 1"), "$bb");
-  t.regex(nodes.flatMap(({ lines }) => lines).join("\n"), /values of "film" are too large .* discarded 1 hidden value from node1/);
+  t.regex(nodes.flatMap(({ lines }) => lines).join("\n"), /values of "film" are too large .* moved 1 hidden value/);
 });

@@ -300,9 +300,9 @@ test("counter: setting a number is equivalent to adding the difference", (t) => 
 test("counter: a value that is not an integer, or is too large, cannot be incremented", (t) => {
   const [a] = pair("latest");
   a.put("text");
-  t.regex(incrementError(a.siblings, 1)!, /does not hold/);
+  t.regex(incrementError(a.siblings, 1)!.message, /does not hold/);
   a.put(Number.MAX_SAFE_INTEGER);
-  t.regex(incrementError(a.siblings, 1)!, /2\^53/);
+  t.regex(incrementError(a.siblings, 1)!.message, /2\^53/);
   t.is(incrementError(a.siblings, -1), undefined);
   t.is(incrementError(NO_SIBLINGS, 1), undefined);
 });
@@ -324,7 +324,7 @@ test("fields: concurrent increments of a property add up, together with concurre
   a.put(others);
   sync(a, b);
   t.deepEqual(b.shown(), others, "omitting the property removes it with all its increments");
-  t.regex(incrementFieldsError(a.siblings, new Map([["name", "1"]]), 0)!, /name is not a number/);
+  t.regex(incrementFieldsError(a.siblings, new Map([["name", "1"]]), 0)!.message, /name is not a number/);
 });
 
 test("fields: a property expires on all replicas with the write that set it, and later increments start from zero", (t) => {
@@ -370,7 +370,7 @@ test("counter: fractions add up exactly in any order, and a number that two node
   a.increment("0.3");
   sync(a, b);
   t.deepEqual([a.shown(), b.shown()], [0.6, 0.6]);
-  t.regex(incrementError(a.siblings, 1)!, /does not hold a whole number/);
+  t.regex(incrementError(a.siblings, 1)!.message, /does not hold a whole number/);
   t.is(incrementError(a.siblings, "1"), undefined);
   const original = { incarnation: "cccccccc", counter: 1 };
   const copies = ["aaaaaaaa", "bbbbbbbb"].map((incarnation) => ({

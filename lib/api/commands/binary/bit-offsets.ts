@@ -18,7 +18,10 @@ export function parseOffset(arg: Buffer, fieldBits?: number): number {
 /** Throws CommandError unless a value can have this many bits. */
 export function checkWritable({ valueBytesMax }: CommandContext, bits: number): void {
   if (bits > valueBytesMax * 8)
-    throw new CommandError(`${BAD_OFFSET}: a value is limited to ${valueBytesMax * 8} bits; use several keys, or raise --max-value`);
+    throw new CommandError(
+      `${BAD_OFFSET}: a value is limited to ${valueBytesMax * 8} bits; use several keys, or raise --max-value`,
+      "value-size",
+    );
 }
 
 /** Throws CommandError. */

@@ -214,7 +214,8 @@ export function randomCommand(type: CollectionType, name: string, option?: strin
     function* (collection, [count, word]) {
       if (word !== undefined && optionName(word) !== option) throw syntaxError(`${name} takes ${option}`);
       const wanted = count === undefined ? 1 : parseIndex(count);
-      if (wanted < -REPLY_ITEMS_MAX) throw new CommandError(`ERR value is out of range: at most ${REPLY_ITEMS_MAX} members may repeat`);
+      if (wanted < -REPLY_ITEMS_MAX)
+        throw new CommandError(`ERR value is out of range: at most ${REPLY_ITEMS_MAX} members may repeat`, "reply-size");
       collection.budget.expect(Math.min(Math.abs(wanted), collection.count));
       const picked =
         collection.count === 0 || wanted === 0 ? [] : yield* collection.randomInSteps(Math.abs(wanted), wanted < 0, Math.random);

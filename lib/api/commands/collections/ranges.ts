@@ -128,6 +128,9 @@ function nameBound(arg: Buffer): Bound<Uint8Array> | undefined {
   if (arg[0] !== EXCLUSIVE && arg[0] !== INCLUSIVE)
     throw new CommandError("ERR min or max not valid string range item: it starts with ( or [, or is - or +");
   if (arg.length - 1 > NAME_BYTES_INLINE)
-    throw new CommandError(`ERR a lexical bound is limited to ${NAME_BYTES_INLINE} bytes, because members are ordered only by that many`);
+    throw new CommandError(
+      `ERR a lexical bound is limited to ${NAME_BYTES_INLINE} bytes, because members are ordered only by that many`,
+      "name-length",
+    );
   return { at: arg.subarray(1), isExclusive: arg[0] === EXCLUSIVE };
 }

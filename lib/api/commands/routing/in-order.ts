@@ -68,9 +68,12 @@ export function errorReplyOf({ keyspace }: CommandContext, error: unknown, decla
   if (error instanceof ElsewhereError && !declared.includes(error.key)) {
     const { kind } = keyspace.sources.of(error.key);
     if (kind === "agreed")
-      return new CommandError(`CROSSSLOT ${JSON.stringify(error.key)} is an agreed key: declare it, and use no other kind of key`);
+      return new CommandError(
+        `CROSSSLOT ${JSON.stringify(error.key)} is an agreed key: declare it, and use no other kind of key`,
+        "cross-slot",
+      );
     const hasMoved = keyspace.isOneServer || declared.some((key) => !keyspace.isLocal(key));
-    if (!hasMoved) return new CommandError(`CROSSSLOT ${error.message}; give all keys of the script the same {tag}`);
+    if (!hasMoved) return new CommandError(`CROSSSLOT ${error.message}; give all keys of the script the same {tag}`, "cross-slot");
   }
   if (isElsewhere(error)) return undefined;
   const reply = toCommandError(error);

@@ -15,7 +15,7 @@ import {
 import { argumentsIn, clientKey, parseDatabase } from "../databases.ts";
 import { OK, CommandError, toCommandError, unlessError, Status, type Reply } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";
-import { unknownCommandMessage } from "../unsupported.ts";
+import { unknownCommand } from "../unsupported.ts";
 import { aborted, StoppedError, type Budget } from "./lua-thread.ts";
 import { MESSAGE_BYTES_MAX, sizeOf, type Value } from "./messages.ts";
 import { toReply, toValue } from "./replies.ts";
@@ -110,7 +110,7 @@ async function evaluate(
   if (keyCount > args.length) throw new CommandError("ERR Number of keys can't be greater than number of args");
   const words = args.map((word, at) => (at < keyCount ? clientKey(word) : word).toString("latin1"));
   if (sizeOf(words) > MESSAGE_BYTES_MAX)
-    throw new CommandError(`ERR the keys and arguments of a script are limited to ${MESSAGE_BYTES_MAX} bytes`);
+    throw new CommandError(`ERR the keys and arguments of a script are limited to ${MESSAGE_BYTES_MAX} bytes`, "script");
 
   const thread = store.scripts.threads[role];
   const budget = store.scripts.budgetFor(store.values);
@@ -129,10 +129,9 @@ async function evaluate(
       .finally(() => (script.isQuick = unspent.timeMs - budget.timeMs + budget.earnedMs < QUICK_MS));
     if (context.elsewhere !== undefined) throw context.elsewhere;
     charge(budget, value);
-    const reply = toReply(value);
-    // The client's connection sees only an error that the script has not caught.
-    if (!(reply instanceof CommandError)) for (const [name, error] of context.errors) store.refusals.note(name, error);
-    return reply;
+    // A script may catch an error, and passes on only its text.
+    for (const [name, error] of context.errors) store.refusals.note(name, error);
+    return toReply(value);
   };
   let stopped: StoppedError | undefined;
   const body = async (shared: CommandContext): Promise<Reply> => {
@@ -178,16 +177,18 @@ async function runCall(context: CallContext, words: readonly string[]): Promise<
       context.draft = { ...draft, database: parseDatabase(args[0]!) };
       return toValue(OK);
     }
-    if (command === undefined) throw new CommandError(unknownCommandMessage(name));
-    if (command.readsAllKeys === true || name.startsWith("EVAL") || name === "SCRIPT")
-      throw new CommandError(`ERR ${name} is not allowed in a script`);
+    // The prelude sends this for `redis.setresp`.
+    if (name === "HELLO") throw new CommandError("ERR scripts receive replies in RESP2 only", "unsupported", "redis.setresp(3)");
+    if (command === undefined) throw unknownCommand(name);
+    if (command.readsAllKeys === true) throw new CommandError(`ERR ${name} is not allowed in a script`, "in-transaction");
+    if (name.startsWith("EVAL") || name === "SCRIPT") throw new CommandError(`ERR ${name} is not allowed in a script`);
     if (isWrite && !mayWrite) throw new CommandError("ERR Write commands are not allowed from read-only scripts.");
     checkArity(command, args);
     return toValue(await command.run(draft, argumentsIn(draft.database, command, args)));
   } catch (error) {
     if (isElsewhere(error)) context.elsewhere ??= error;
     // The draft is full.
-    if (error instanceof ConcordError && error.code === "too-large") throw aborted(error.message);
+    if (error instanceof ConcordError && error.code === "too-large") throw aborted(error.message, error.limit);
     const commandError = toCommandError(error);
     if (commandError === undefined) throw error;
     if (context.errors.size < ERRORS_MAX) context.errors.set(name.slice(0, 40), commandError);
@@ -201,5 +202,5 @@ async function runCall(context: CallContext, words: readonly string[]): Promise<
 
 function charge(budget: Budget, value: Value): void {
   budget.bytes -= sizeOf(value);
-  if (budget.bytes < 0) throw aborted(`the script's writes and reply are larger than ${HELD_BYTES_MAX} bytes`);
+  if (budget.bytes < 0) throw aborted(`the script's writes and reply are larger than ${HELD_BYTES_MAX} bytes`, "script");
 }

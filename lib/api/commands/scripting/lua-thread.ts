@@ -6,6 +6,7 @@ import { takeTurns } from "../../../runtime/turns.ts";
 import { Mailbox, WORKER } from "./mailbox.ts";
 import { FAILED_EARLIER, type Job, type Value, type Words, type WorkerMessage } from "./messages.ts";
 import { startStopwatch } from "./stopwatch.ts";
+import type { Limit } from "../../../core/errors.ts";
 
 /** What a script may still use. The scripts of one transaction share a budget. */
 export interface Budget {
@@ -73,7 +74,7 @@ export class LuaThread {
     await turn;
     this.#waiting--;
     try {
-      if (this.#usedMs - usedBeforeMs > QUEUE_MS_MAX) throw new CommandError("BUSY other scripts keep this node busy; try again");
+      if (this.#usedMs - usedBeforeMs > QUEUE_MS_MAX) throw new CommandError("BUSY other scripts keep this node busy; try again", "busy");
       if (budget.timeMs <= 0) throw timedOut();
       return await this.#execute(job, text, budget, onCall, endTurn);
     } finally {
@@ -83,7 +84,10 @@ export class LuaThread {
 
   /** Stops the earliest running job. */
   kill(): void {
-    this.#running.keys().next().value?.stop(aborted("Script killed by user with SCRIPT KILL", StoppedError));
+    this.#running
+      .keys()
+      .next()
+      .value?.stop(aborted("Script killed by user with SCRIPT KILL", undefined, StoppedError));
   }
 
   async #execute(job: Job, text: string, budget: Budget, onCall: CallHandler, endTurn: () => void): Promise<Value> {
@@ -110,7 +114,7 @@ export class LuaThread {
       if (!isLate && runningMs <= Math.max(0, budget.timeMs)) return;
       budget.timeMs = 0;
       const lateness = `the script did not end within ${Math.round(nodeMsMax / 1000)} seconds on this busy node`;
-      instance.stop(isLate ? aborted(lateness, StoppedError) : timedOut());
+      instance.stop(isLate ? aborted(lateness, "script", StoppedError) : timedOut());
     }, CHECK_EVERY_MS);
     try {
       instance.send(job);
@@ -132,7 +136,7 @@ export class LuaThread {
           if (!isAwaited && typeof reply === "object" && reply !== null && "err" in reply) failure = reply;
         }
         if (kind === "done") return failure ?? value;
-        if (kind === "aborted") throw aborted(value as string);
+        if (kind === "aborted") throw aborted(value as string, "script");
         if (budget.timeMs <= 0) throw timedOut();
         instance.send(failure === undefined ? reply : { ok: FAILED_EARLIER });
       }
@@ -157,12 +161,12 @@ export class LuaThread {
 /** The script was killed, or its time is up. Its transaction may be repeated, but it must not start again. */
 export class StoppedError extends CommandError {}
 
-export function aborted(reason: string, Kind = CommandError): CommandError {
-  return new Kind(`ERR ${reason}; it has written nothing`);
+export function aborted(reason: string, limit: Limit | undefined, Kind = CommandError): CommandError {
+  return new Kind(`ERR ${reason}; it has written nothing`, limit);
 }
 
 function timedOut(): CommandError {
-  return aborted(`the script ran for more than ${TIME_MS_MAX / 1000} seconds`, StoppedError);
+  return aborted(`the script ran for more than ${TIME_MS_MAX / 1000} seconds`, "script", StoppedError);
 }
 
 /** One worker, from start to termination. It sends exactly one message for each message that it receives. */
@@ -177,7 +181,7 @@ class Instance {
     this.#worker = startWorker(this.#mailbox.memory);
     this.#worker.on("error", (error: NodeJS.ErrnoException) => {
       const reason = error.code === "ERR_WORKER_OUT_OF_MEMORY" ? "the script needs too much memory" : systemError(error)?.message;
-      this.stop(reason === undefined ? error : aborted(reason));
+      this.stop(reason === undefined ? error : aborted(reason, "script"));
     });
   }
 

@@ -146,7 +146,7 @@ local api = extend(redis, {
     return { err = text:find(" ") and text or "ERR " .. text }
   end,
   setresp = function(version)
-    if version ~= 2 then error("scripts receive replies in RESP2 only", 2) end
+    if version ~= 2 then call("HELLO") end
   end,
   replicate_commands = function() return true end,
   set_repl = function() end,

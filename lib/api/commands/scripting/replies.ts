@@ -7,7 +7,7 @@ export function toValue(whole: Reply): Value {
   let bytes = 0;
   const convert = (reply: Reply): Value => {
     bytes += ELEMENT_BYTES + (typeof reply === "string" || reply instanceof Uint8Array ? reply.length : 0);
-    if (bytes > MESSAGE_BYTES_MAX) throw new CommandError(`ERR a reply to a script is limited to ${MESSAGE_BYTES_MAX} bytes`);
+    if (bytes > MESSAGE_BYTES_MAX) throw new CommandError(`ERR a reply to a script is limited to ${MESSAGE_BYTES_MAX} bytes`, "script");
     if (reply === null || typeof reply === "number") return reply;
     if (typeof reply === "string") return binary(reply);
     if (reply instanceof Uint8Array) return Buffer.from(reply.buffer, reply.byteOffset, reply.length).toString("latin1");

@@ -73,7 +73,7 @@ export class Scripts {
   }
 
   async #compile(sha1: string, bytes: Buffer, thread: LuaThread, budget: Budget): Promise<Script> {
-    if (bytes.length > MESSAGE_BYTES_MAX) throw new CommandError(`ERR a script is limited to ${MESSAGE_BYTES_MAX} bytes`);
+    if (bytes.length > MESSAGE_BYTES_MAX) throw new CommandError(`ERR a script is limited to ${MESSAGE_BYTES_MAX} bytes`, "script");
     const { source, writes } = readShebang(bytes.toString("latin1"));
     const code = (await thread.run(["compile"], source, budget)) as string | { readonly err: string };
     if (typeof code !== "string") throw new CommandError(code.err);

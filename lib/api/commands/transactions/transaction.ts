@@ -100,7 +100,8 @@ export class Transaction {
         const isLocal = keyspace.isLocal(name);
         // A primary's read has waited for its second copy. A key created meanwhile would go unnoticed, so local keys are read again.
         const value = (isLocal ? keyspace.kv : reader).get(name);
-        if (watched.tags.size >= WATCHED_MAX) throw new CommandError(`ERR a connection can watch ${WATCHED_MAX} keys at most`);
+        if (watched.tags.size >= WATCHED_MAX)
+          throw new CommandError(`ERR a connection can watch ${WATCHED_MAX} keys at most`, "write-size");
         watched.tags.set(name, value?.tag);
         // Neither a string's tag nor a revision of etcd ever returns.
         if (value !== undefined && (values.kindOf(name, value) === "string" || isLinearizable(keyspace.sources.of(name)))) continue;

@@ -3,6 +3,7 @@ import { MANY, NO_KEYS, optionName, parseInteger, syntaxError } from "../../comm
 import { CommandError, OK, type Reply } from "../../commands/reply.ts";
 import { takeTurns } from "../../../runtime/turns.ts";
 import type { Session, SessionCommand } from "../session-types.ts";
+import { unknownSubcommand } from "../../commands/unsupported.ts";
 
 type Filter = (client: Session) => boolean;
 
@@ -25,11 +26,12 @@ function run(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply 
   if (word === "LIST") return session.about.clients().filter(listFilter(args)).map(lineAbout).join("");
   if (word === "KILL" && args.length > 0) return kill(session, args);
   if (word === "SETINFO" && args.length === 2) return OK;
-  if (word === "TRACKING" || word === "CACHING") throw new CommandError(`ERR CLIENT ${word} is not supported: ${WITHOUT_TRACKING}`);
+  if (word === "TRACKING" || word === "CACHING")
+    throw new CommandError(`ERR CLIENT ${word} is not supported: ${WITHOUT_TRACKING}`, "unsupported", `CLIENT ${word}`);
   if (word === "REPLY") return setReplies(session, args);
   if (word !== "SETNAME" || args.length !== 1) {
     const advice = "CLIENT takes ID, INFO, LIST, KILL filter value, GETNAME, SETNAME name, REPLY mode, and SETINFO name value";
-    throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': ${advice}`);
+    throw unknownSubcommand("CLIENT", word, advice);
   }
   session.name = clientName(args[0]!);
   return OK;

@@ -134,7 +134,9 @@ const NAME_CHARS_MAX = 1_024;
 /** Throws `too-large`. */
 export function encodeGroupMember(member: GroupMember): Buffer {
   if (member.group.length > NAME_CHARS_MAX || ("consumer" in member && member.consumer.length > NAME_CHARS_MAX))
-    throw new ConcordError("too-large", `the name of a consumer group or a consumer can have at most ${NAME_CHARS_MAX} characters`);
+    throw new ConcordError("too-large", `the name of a consumer group or a consumer can have at most ${NAME_CHARS_MAX} characters`, {
+      limit: "name-length",
+    });
   writer.reset();
   writer.text(member.group);
   if (member.kind === "group") {
