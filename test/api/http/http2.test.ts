@@ -167,6 +167,17 @@ longTest("a stalled upload, reader or handler ends only its own stream", async (
   t.is((await ask("GET", "/quick")).text, "/quick", "the connection stays usable");
 });
 
+longTest("a body that waits behind the other uploads of its connection has not stalled", async (t) => {
+  const node = await startTestNode(t);
+  const { open, request } = await connectHttp2(t, node.url);
+  const waiting = open("PUT", "/v1/kv/late", { "content-length": "1" });
+  const response = readResponse(waiting);
+  // Longer than a body alone may take.
+  for (let seconds = 0; seconds < 13; seconds++) await Promise.all([request("PUT", "/v1/kv/k", { body: LARGE }), sleep(1_000)]);
+  waiting.end("x");
+  t.is((await response).status, 200);
+});
+
 test("a shutdown finishes the requests in progress and sends GOAWAY", async (t) => {
   let release: () => void = () => undefined;
   const server = await serve(t, new Promise((resolve) => (release = resolve)));

@@ -18,6 +18,7 @@ import { isUtf16, notUtf8, withoutBom } from "../../../core/json/text.ts";
 import { WRITES_BYTES_MAX } from "../../../runtime/memory.ts";
 import type { HttpContext } from "./context.ts";
 import { CLOSE, HttpError, RETRY } from "../../../net/http/errors.ts";
+import { Http2Request } from "../../../net/listener/http2/messages.ts";
 
 /** Each method rejects with HttpError. */
 export interface Bodies {
@@ -137,7 +138,8 @@ function readChunks(incoming: IncomingMessage, { bytesMax, timeMs, checkSize }: 
     let rejection: HttpError | undefined;
     const beganMs = performance.now();
     const onDeadline = (): void => {
-      const leftMs = arrivalMsMax(timeMs, size) - (performance.now() - beganMs);
+      const moved = incoming instanceof Http2Request ? incoming.connectionBytes : size;
+      const leftMs = arrivalMsMax(timeMs, moved) - (performance.now() - beganMs);
       if (leftMs <= 0) finish(closing(408, `the body took longer than ${timeMs} ms`));
       else timer = setTimeout(onDeadline, leftMs);
     };

@@ -6,6 +6,7 @@ import {
   constants,
   Http2ServerRequest,
   Http2ServerResponse,
+  type Http2Session,
   type IncomingHttpHeaders,
   type OutgoingHttpHeaders,
   type ServerHttp2Stream,
@@ -14,11 +15,19 @@ import type { ReadableOptions } from "node:stream";
 import { THIS_PROCESS } from "../../../core/interface/requester.ts";
 import type { Meter, Routed, RouteMeter } from "../meter.ts";
 
+/** The body bytes that each connection has received. */
+const arrivals = new WeakMap<Http2Session, { bytes: number }>();
+
+/** So a body that has stalled on a busy connection still ends, after half an hour. */
+const OTHERS_BYTES_MAX = 16 * 1024 * 1024;
+
 export class Http2Request extends Http2ServerRequest {
   /** Body bytes received so far. */
   bytesReceived = 0;
   /** Called with the memory that each part of the body takes while nobody reads it. */
   onBuffered: ((bytes: number) => void) | undefined = undefined;
+  readonly #arrivals: { bytes: number };
+  readonly #arrivedBefore: number;
 
   constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, options: ReadableOptions, rawHeaders: readonly string[]) {
     const { ":authority": authority } = headers;
@@ -26,8 +35,15 @@ export class Http2Request extends Http2ServerRequest {
     // A request without a declared length may still have a body. HTTP/1.1 signals that with this header.
     if (!stream.endAfterHeaders && headers["content-length"] === undefined) headers["transfer-encoding"] = "chunked";
     super(stream, headers, options, rawHeaders);
+    this.#arrivals = arrivals.getOrInsert(stream.session!, { bytes: 0 });
+    this.#arrivedBefore = this.#arrivals.bytes;
     // Node would report an aborted body as complete.
     stream.on("aborted", () => this.destroy());
+  }
+
+  /** Body bytes of all requests of its connection, since it began. They share the link, so a body that waits its turn has not stalled. */
+  get connectionBytes(): number {
+    return Math.min(this.#arrivals.bytes - this.#arrivedBefore, this.bytesReceived + OTHERS_BYTES_MAX);
   }
 
   /** Size of the URL and the headers. */
@@ -38,6 +54,7 @@ export class Http2Request extends Http2ServerRequest {
   override push(chunk: unknown, encoding?: BufferEncoding): boolean {
     const bytes = chunk instanceof Uint8Array ? chunk.length : 0;
     this.bytesReceived += bytes;
+    this.#arrivals.bytes += bytes;
     const hasRoom = super.push(chunk, encoding);
     // Behind a full buffer, the stream fills its own and takes one more flow-control window, without telling us.
     this.onBuffered?.(hasRoom || bytes === 0 ? bytes : bytes + this.readableHighWaterMark + constants.DEFAULT_SETTINGS_INITIAL_WINDOW_SIZE);

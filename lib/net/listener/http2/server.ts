@@ -205,7 +205,7 @@ function watchStream(outgoing: Http2Response, session: Session, waiting: Waiting
     wait() {
       if (stream.writableLength > 0) return { reason: "reader", progress: own.steps - stream.writableLength, mayPause: outgoing.mayPause };
       if (outgoing.isStreamingCall || waiting.has(incoming)) return { reason: "nothing", progress: 0 };
-      if (stream.state.remoteClose === 0) return { reason: "body", progress: 0, bytes: incoming.bytesReceived };
+      if (stream.state.remoteClose === 0) return { reason: "body", progress: 0, bytes: incoming.connectionBytes };
       return { reason: outgoing.headersSent ? "nothing" : "handler", progress: 0, bytes: incoming.bytesReceived };
     },
     expire(reason) {
