@@ -47,7 +47,7 @@ const layers = {
   "cluster/maintenance": { from: ["core", "cluster/replica", "cluster/ring"], typesFrom: ["cluster/node", "cluster/kv"] },
   "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
   agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts", "lib/storage/atomic-file.ts"], node: true },
-  storage: { from: ["core"], node: true },
+  storage: { from: ["core", "lib/runtime/memory.ts"], node: true },
   runtime: { from: ["core"], node: true },
   "net/auth": {
     from: ["core", "lib/runtime/text-file.ts", "lib/storage/atomic-file.ts", "lib/storage/fsync.ts", "lib/storage/make-folders.ts"],

@@ -8,3 +8,8 @@ export const MEMORY_BYTES = Math.min(getHeapStatistics().heap_size_limit, proces
 
 /** For the writes in one stage: in a transaction, or waiting for the disk. Each byte is copied several times. The largest value fits. */
 export const WRITES_BYTES_MAX = MIB * Math.min(128, Math.max(24, Math.floor(MEMORY_BYTES / 16 / MIB)));
+
+/** The size of a cache, from its size on a large machine. It shrinks as the budget for writes does. */
+export function cacheBytes(largestBytes: number): number {
+  return (largestBytes * WRITES_BYTES_MAX) / (128 * MIB);
+}

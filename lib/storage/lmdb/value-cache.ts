@@ -10,9 +10,10 @@ import { kindOfKey } from "../../core/partitions/partition-rows.ts";
 import type { StorageBatch, StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
 import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
+import { cacheBytes } from "../../runtime/memory.ts";
 
 /** The size of one generation, including hash table slots. */
-const GENERATION_BYTES = 32 * 1024 * 1024;
+const GENERATION_BYTES = cacheBytes(32 * 1024 * 1024);
 const SLOT_BYTES = 32;
 
 /** A larger value costs more to copy than it saves. */

@@ -10,6 +10,7 @@
  */
 import { blockAfter } from "./wal-record.ts";
 import type { Memtable } from "./memtable.ts";
+import { cacheBytes } from "../../runtime/memory.ts";
 
 export interface WalLimits {
   /** Larger batches usually bypass the WAL (wal-storage.ts). A record of this size fits in a segment. */
@@ -38,7 +39,7 @@ export const WAL_LIMITS = {
   recordBytesMax: 256 * 1024,
   segmentBytes: 4 * 1024 * 1024,
   rowsMax: 48_000,
-  burst: { withinMs: 2_000, forMs: 10_000, restMs: 20_000, stretchesMax: 16, memoryBytesMax: 32 * 1024 * 1024 },
+  burst: { withinMs: 2_000, forMs: 10_000, restMs: 20_000, stretchesMax: 16, memoryBytesMax: cacheBytes(32 * 1024 * 1024) },
 } as const satisfies WalLimits;
 
 /** The largest file size without a burst, and with one. */
