@@ -11,6 +11,7 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   queues: () => import("./queues/main.ts"),
   collections: () => import("./collections/main.ts"),
   patterns: () => import("./patterns/main.ts"),
+  interfaces: () => import("./interfaces/main.ts"),
   groups: () => import("./collections/groups.ts"),
   repair: () => import("./repair.ts"),
   recovery: () => import("./recovery/main.ts"),

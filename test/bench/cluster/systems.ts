@@ -1,11 +1,13 @@
 /** Starts the systems that the benchmarks compare: Concord, Valkey, Redis or Kvrocks with replicas, and etcd. All have default settings. */
 import { spawn, spawnSync } from "node:child_process";
+import { existsSync, writeFileSync } from "node:fs";
 import { cp, mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { freePorts } from "../../support/ports.ts";
 import { waitFor } from "../../support/wait.ts";
 import { keep, launch, post, status, stop, text, type Server } from "../servers.ts";
 import { infoField, startRedis } from "./redis-programs.ts";
+import { createClusterKey } from "../../../lib/net/auth/cluster-key.ts";
 
 export interface System {
   readonly name: string;
@@ -40,8 +42,22 @@ export function versionOf(program: string): string {
   return spawnSync(program, ["--version"], { encoding: "utf8" }).stdout ?? "";
 }
 
+/** With a cluster key, which every cluster of several machines has. */
+export const startConcord: typeof startWithoutKey = async (program, parent, count, flags = [], ...more) =>
+  startWithoutKey(program, parent, count, [await keyFlagIn(parent), ...flags], ...more);
+
+export async function keyFlagIn(folder: string): Promise<string> {
+  const file = join(folder, "cluster.key");
+  await mkdir(folder, { recursive: true });
+  // Nodes that start together must not find the file half written.
+  if (!existsSync(file)) writeFileSync(file, CLUSTER_KEY, { mode: 0o600 });
+  return `--cluster-key-file=${file}`;
+}
+
+const CLUSTER_KEY = createClusterKey();
+
 /** `program`: the arguments for Node.js that run the compiled command line. */
-export async function startConcord(
+export async function startWithoutKey(
   program: readonly string[],
   parent: string,
   count: number,

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { RingStatus } from "../../../lib/core/interface/ring-status.ts";
 import { partitionOf } from "../../../lib/core/partitions/slots.ts";
 import { post, startNode, takePort, text, type Server } from "../servers.ts";
+import { keyFlagIn } from "../cluster/systems.ts";
 
 export interface BenchNode extends Server {
   readonly folder: string;
@@ -32,7 +33,7 @@ export async function startBenchCluster(home: string, count: number, flags: read
 export async function startMember(home: string, peers: readonly number[], flags: readonly string[], port = takePort()): Promise<BenchNode> {
   const folder = join(home, String(port));
   const others = peers.filter((peer) => peer !== port);
-  return { ...(await startNode(others, [`--data=${folder}`, ...flags], { port, path: "/ping" })), folder };
+  return { ...(await startNode(others, [`--data=${folder}`, await keyFlagIn(home), ...flags], { port, path: "/ping" })), folder };
 }
 
 export async function statusOf({ url }: Server): Promise<Status> {
