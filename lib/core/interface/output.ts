@@ -60,6 +60,9 @@ export interface Held {
   readonly memberSum?: string | undefined;
 }
 
+/** What keeps a delta from being enough. `dot-pages`: so much differs that the peer has listed its dots. */
+export type RepairObstacle = "empty-store" | "forgotten-deletions" | "failed-sketches" | "dot-pages";
+
 /** The result and the cost of one repair from a peer. */
 export interface RepairReceipt {
   /** Numbers this process's repairs, across all peers, in the order in which they ended. */
@@ -68,6 +71,8 @@ export interface RepairReceipt {
   /** The repair strategy that was used last. `why` gives the reason for choosing it. */
   readonly kind: "delta" | "sketch" | "full";
   readonly why: string;
+  /** What the repair has met on its way. */
+  readonly met?: readonly RepairObstacle[];
   /** `behind`: the received entries are merged, but completeness can be verified only after the peer has repaired from this node. */
   readonly result: "joined" | "behind" | "differs" | "too-many-drops" | "interrupted";
   readonly requests: number;

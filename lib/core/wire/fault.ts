@@ -17,6 +17,8 @@ export type FaultReason =
   | "context"
   /** A repair page that contains nothing new but claims that more follows. */
   | "no-progress"
+  /** This node holds writes that its primary's history lacks. Not the peer's fault. */
+  | "outside-history"
   /** This node has no capacity for the data. Not the peer's fault. */
   | "no-room";
 

@@ -56,7 +56,7 @@ export function scheduleStreamClients(world: World, machines: readonly Machine[]
       world.hasPromisesToRun = true;
       if (machine.running === undefined) return;
       perform(machine.running.kv).catch((error: unknown) => {
-        const isExpected = error instanceof ConcordError && (error.code !== "invalid" || error.message.includes("has not answered yet"));
+        const isExpected = error instanceof ConcordError && error.code !== "invalid";
         if (!isExpected) world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
       });
     };

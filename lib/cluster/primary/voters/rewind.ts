@@ -59,7 +59,7 @@ export class Rewind implements Mirror {
     if (history === undefined) throw new PeerFault("context", "its page names no point");
     if (lineage.id !== history && !theirs.covers(this.#store.context))
       throw new PeerFault(
-        "context",
+        "outside-history",
         "this node holds writes from outside the primary's history; take a backup of it, and then empty its folder",
       );
     lineage.join(history);
