@@ -33,6 +33,14 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     ring: true,
   },
   {
+    name: "nobody dials a member whose address counts as a route of another",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: 'return membership.findNode({ id, instance: "" }) === undefined;',
+    replace: "return false;",
+    faults: ["wrong-address"],
+    ring: true,
+  },
+  {
     name: "a node confirms a write that was meant for another",
     file: "lib/cluster/replica/peer-pings.ts",
     find: "extras.to = member.id;",

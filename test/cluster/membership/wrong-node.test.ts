@@ -83,6 +83,19 @@ test("a new node gets its address back from a member that has answered there, an
   t.deepEqual(site.members("a"), ["b down", "x up"]);
 });
 
+test("two members meet, although each holds the other's address as a route to a third", async (t) => {
+  const site = await DrivenSite.of(["a", "b"]);
+  site.names = { x: "a", y: "b" };
+  for (const name of ["x", "y"]) await site.start(name, { peers: ["a", "b", "x", "y"].filter((other) => other !== name) });
+  await site.run(5);
+  const routesOf = (name: string): string[] => Array.from(site.replica(name).membership.peers(), (peer) => [...peer.routes].join());
+  t.deepEqual([...routesOf("x"), ...routesOf("y")], ["a", "b,y", "a,x", "b"]);
+  site.names = {};
+  await site.run(30);
+  t.true(...including(site.members("x"), "y up"));
+  t.true(...including(site.members("y"), "x up"));
+});
+
 const OTHERS: Record<string, DrivenNodeOptions> = { "a new node": { peers: ["a"] }, "a node of another cluster": { cluster: "other" } };
 
 for (const [what, options] of Object.entries(OTHERS))
