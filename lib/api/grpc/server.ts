@@ -17,7 +17,7 @@ import { Health } from "./generated/health_pb.ts";
 import { KvStore } from "./generated/kvstore_pb.ts";
 import { ServerReflection as ServerReflectionAlpha } from "./generated/reflection-v1alpha_pb.ts";
 import { ServerReflection } from "./generated/reflection_pb.ts";
-import { WRITES_BYTES_MAX } from "../../runtime/memory.ts";
+import { clientBodies, TOO_MANY_BODIES } from "../../runtime/body-budget.ts";
 import { createGokvNode } from "./gokv-node.ts";
 import { createHealth } from "./health.ts";
 import { createKvStore } from "./kv-store.ts";
@@ -28,9 +28,6 @@ const OVERHEAD_BYTES = 64 * 1024;
 
 /** The default message limit of gRPC clients. */
 const MESSAGE_BYTES_MIN = 4 * 1024 * 1024;
-
-/** Total for all requests that are being read. */
-const READING_BYTES_MAX = 2 * WRITES_BYTES_MAX;
 
 /** Smaller responses are bounded well enough by the number of calls. */
 const COUNTED_BYTES_MIN = 16 * 1024;
@@ -51,7 +48,6 @@ const UNITS_PER_HOUR: Readonly<Record<string, number>> = { H: 1, M: 60, S: 3_600
 export function createCalls(deps: GrpcDeps): Calls {
   const { valueBytesMax, meter, gate } = deps;
   const unread = { bytes: 0 };
-  const reading = { bytes: 0 };
   let streams = 0;
   const router = createConnectRouter({
     connect: false,
@@ -88,7 +84,7 @@ export function createCalls(deps: GrpcDeps): Calls {
       const caller = callerOf(deps, unread, incoming, outgoing);
       const request = universalRequestFromNodeRequest(incoming, outgoing, undefined, createContextValues().set(CALLER, caller));
       clampDeadline(request.header);
-      const body = isStreaming ? request.body : counted(request.body as AsyncIterable<Uint8Array>, reading);
+      const body = isStreaming ? request.body : counted(request.body as AsyncIterable<Uint8Array>);
       const begin = async (): Promise<void> => {
         const isOpen = OPEN_SERVICES.includes(handler.service);
         const problem = isStreaming && streams > STREAMS_MAX ? TOO_MANY_STREAMS : isOpen ? undefined : readAccessError(caller);
@@ -143,17 +139,17 @@ async function* withReadableMessage({ body, trailer }: UniversalServerResponse):
   if (typeof message === "string") trailer?.set("grpc-message", encodeURI(decodeURIComponent(message)));
 }
 
-async function* counted(body: AsyncIterable<Uint8Array>, reading: { bytes: number }): AsyncIterable<Uint8Array> {
-  let own = 0;
+async function* counted(body: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  const reservation = clientBodies.reserve();
+  let bytes = 0;
   try {
     for await (const chunk of body) {
-      own += chunk.length;
-      reading.bytes += chunk.length;
-      if (reading.bytes > READING_BYTES_MAX) throw new ConnectError("too many large requests at once; try again", Code.Unavailable);
+      bytes += chunk.length;
+      if (!reservation.growTo(bytes)) throw new ConnectError(TOO_MANY_BODIES, Code.Unavailable);
       yield chunk;
     }
   } finally {
-    reading.bytes -= own;
+    reservation.release();
   }
 }
 

@@ -7,7 +7,6 @@
  * - Compressed bodies are rejected, because their size does not bound what they expand to.
  * - Before a rejection the rest of the body is discarded for a moment. A client whose upload hits a closed connection never reads the
  *   error.
- * - All bodies share a memory budget, because a thousand connections with 8 MiB each would exhaust most machines.
  */
 import type { IncomingMessage } from "node:http";
 import { digestOf } from "../../../net/auth/signature.ts";
@@ -15,7 +14,7 @@ import { arrivalMsMax } from "../../../core/wire/slow-links.ts";
 import { BODY_BYTES_MAX } from "../../../net/http/limits.ts";
 import { assert } from "../../../core/errors.ts";
 import { isUtf16, notUtf8, withoutBom } from "../../../core/json/text.ts";
-import { WRITES_BYTES_MAX } from "../../../runtime/memory.ts";
+import { BodyBudget, clientBodies, TOO_MANY_BODIES } from "../../../runtime/body-budget.ts";
 import type { HttpContext } from "./context.ts";
 import { CLOSE, HttpError, RETRY } from "../../../net/http/errors.ts";
 import { Http2Request } from "../../../net/listener/http2/messages.ts";
@@ -39,14 +38,8 @@ export interface BodyLimits {
 
 const BODY_TIME_MS = 10_000;
 
-/** Total for all bodies that are being read. */
-const BUDGET_BYTES = 2 * WRITES_BYTES_MAX;
-
 /** Total for all peer frames that are being read: one of the largest size and many typical ones. */
 const FRAMES_BUDGET_BYTES = 24 * 1024 * 1024;
-
-/** Smaller bodies are bounded well enough by the number of connections. */
-const SMALL_BYTES = 64 * 1024;
 
 /** Enough for a body somewhat over the limit. A client that sends more may miss the response. */
 const DISCARD_BYTES_MAX = 4 * 1024 * 1024;
@@ -58,47 +51,31 @@ const DISCARD_MS = 500;
 const DOUBLED_BYTES_MAX = 512 * 1024;
 
 export function createBodies(valueBytesMax: number): Bodies {
-  const clients = new Budget(BUDGET_BYTES);
-  const peers = new Budget(FRAMES_BUDGET_BYTES);
+  const peerBodies = new BodyBudget(FRAMES_BUDGET_BYTES);
   return {
     valueBytesMax,
-    text: (c) => clients.read(c.env.incoming, BODY_BYTES_MAX, readBody),
-    bytes: (c, bytesMax) => clients.read(c.env.incoming, bytesMax, readBodyBytes),
-    frame: (c, bytesMax) => peers.read(c.env.incoming, bytesMax, readBodyBytes),
+    text: (c) => readWithin(clientBodies, c.env.incoming, BODY_BYTES_MAX, readBody),
+    bytes: (c, bytesMax) => readWithin(clientBodies, c.env.incoming, bytesMax, readBodyBytes),
+    frame: (c, bytesMax) => readWithin(peerBodies, c.env.incoming, bytesMax, readBodyBytes),
   };
 }
 
-/** Limits the total size of large bodies that are read concurrently. */
-class Budget {
-  #bytesLeft: number;
-
-  constructor(bytesMax: number) {
-    this.#bytesLeft = bytesMax;
-  }
-
-  async read<T>(
-    incoming: IncomingMessage,
-    bytesMax: number,
-    read: (incoming: IncomingMessage, limits: BodyLimits) => Promise<T>,
-  ): Promise<T> {
-    const declared = Math.min(Number(incoming.headers["content-length"] ?? 0), bytesMax);
-    let reserved = 0;
-    // Many HTTP/2 clients declare no length. Such a body counts as it arrives, once it is no longer small.
-    const checkSize = (bytes: number): HttpError | undefined => {
-      if (bytes <= Math.max(SMALL_BYTES, reserved)) return undefined;
-      if (bytes - reserved > this.#bytesLeft)
-        return new HttpError(503, "too many large requests at once; try again", { headers: { ...CLOSE, ...RETRY } });
-      this.#bytesLeft -= bytes - reserved;
-      reserved = bytes;
-      return undefined;
-    };
-    const refusal = checkSize(declared);
-    if (refusal !== undefined) throw refusal;
-    try {
-      return await read(incoming, { bytesMax, timeMs: BODY_TIME_MS, checkSize });
-    } finally {
-      this.#bytesLeft += reserved;
-    }
+async function readWithin<T>(
+  budget: BodyBudget,
+  incoming: IncomingMessage,
+  bytesMax: number,
+  read: (incoming: IncomingMessage, limits: BodyLimits) => Promise<T>,
+): Promise<T> {
+  const reservation = budget.reserve();
+  // Many HTTP/2 clients declare no length. Such a body counts as it arrives.
+  const checkSize = (bytes: number): HttpError | undefined =>
+    reservation.growTo(bytes) ? undefined : new HttpError(503, TOO_MANY_BODIES, { headers: { ...CLOSE, ...RETRY } });
+  const refusal = checkSize(Math.min(Number(incoming.headers["content-length"] ?? 0), bytesMax));
+  if (refusal !== undefined) throw refusal;
+  try {
+    return await read(incoming, { bytesMax, timeMs: BODY_TIME_MS, checkSize });
+  } finally {
+    reservation.release();
   }
 }
 
