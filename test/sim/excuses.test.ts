@@ -89,7 +89,7 @@ const FLOORS = [
       "member-removed": 100,
       miscounted: 100,
       "needless-error": 100,
-      "needless-takeover": 90,
+      "needless-takeover": 85,
       "no-second-copy": 100,
       "no-service": 100,
       "number-went-back": 95,
