@@ -58,8 +58,10 @@ for (const [name, release, createPair] of CASES)
 
     // A write that waits for its second copy has been pushed to every peer that is up.
     for (const node of [old, today]) await send(node.url, "PUT", `/v1/kv/${node === old ? "old" : "today"}?w=2`, { body: "2" });
-    t.deepEqual([Object.keys(await contentOf(old)), Object.keys(await contentOf(today))], [["old"], ["today"]]);
-    t.false(...someOf((await today.client.status()).peers, ({ status }) => status === "alive"));
+    // A spoke that has not joined its hub lists no keys, but its status counts them.
+    const { keys, peers: seen } = await today.client.status();
+    t.deepEqual([Object.keys(await contentOf(old)), keys], [["old"], 1]);
+    t.false(...someOf(seen, ({ status }) => status === "alive"));
     const { stdout, exitCode } = await runCommand(doctor, [`--node=${today.url}`]);
     t.regex(stdout.replaceAll(/\s+/g, " "), CURE);
     t.is(exitCode, 1);
