@@ -246,10 +246,6 @@ longTest("after a long suspend, a primary's guess may follow its own clock and t
   t.is((await simulate(generatePlan(1_799_060_402_023, { primary: "voters" }))).failure, undefined);
 });
 
-test("a node that was equal to a filled peer owes nothing that this peer got a moment later", async (t) => {
-  t.is((await simulate(foundPlan("late-leftover", 1_798_755_820_932))).failure, undefined);
-});
-
 test("a node whose source is gone copies a marked peer with as many values before it is ready", async (t) => {
   t.is((await simulate(foundPlan("poller-address", 17_509))).failure, undefined);
 });

@@ -17,6 +17,13 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
     laws: "losses",
   },
   {
+    name: "losses: a repair sends a lost value as the result of an older deletion",
+    file: "lib/cluster/repair/answer-page.ts",
+    find: "isGone && this.#store.quarantine.isQuarantined(key)",
+    replace: "false",
+    laws: "losses",
+  },
+  {
     name: "losses: an entry without room discards its earliest values",
     file: "lib/core/store/overflow.ts",
     find: "digests.has(sibling.digest)",

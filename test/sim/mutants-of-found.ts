@@ -157,13 +157,6 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     replace: "",
   },
   {
-    plan: "late-leftover",
-    name: "a deadline without members is never swept",
-    file: "lib/cluster/expiry/sweep.ts",
-    find: " && take(LEFTOVER, prefixEnd(LEFTOVER))",
-    replace: "",
-  },
-  {
     plan: "forgotten-founder",
     name: "the checks expect a founder back that was forgotten before it shared its id",
     file: "lib/sim/checks/peers.ts",
@@ -246,20 +239,6 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     file: "lib/cluster/replica/member-exchange.ts",
     find: "this.#identity.hasId && (wasAlone",
     replace: 'formerId !== "" && (wasAlone',
-  },
-  {
-    plan: "push-of-lost-key",
-    name: "a lost value is pushed as a deletion",
-    file: "lib/cluster/push/push.ts",
-    find: "this.#store.quarantine.isQuarantined(key) ? undefined : ",
-    replace: "",
-  },
-  {
-    plan: "page-of-lost-key",
-    name: "a repair sends a lost value as the result of an older deletion",
-    file: "lib/cluster/repair/answer-page.ts",
-    find: "isGone && this.#store.quarantine.isQuarantined(key)",
-    replace: "false",
   },
   {
     plan: "undo-meets-damage",

@@ -3,6 +3,12 @@ import type { Mutant } from "./mutants-of-repair.ts";
 
 export const TIME_MUTANTS: readonly Mutant[] = [
   {
+    name: "a deadline without members is never swept",
+    file: "lib/cluster/expiry/sweep.ts",
+    find: " && take(LEFTOVER, prefixEnd(LEFTOVER))",
+    replace: "",
+  },
+  {
     name: "values expire by the local clock instead of the cluster time",
     file: "lib/core/time/cluster-time.ts",
     find: "wallMs: this.#time.read(monotonicMs)",

@@ -1,6 +1,7 @@
 /** Pushing to all peers, and write quorums: a client gets its reply when enough peers hold the whole write, or at the timeout. */
 import test from "ava";
 import * as fc from "fast-check";
+import { entryAt } from "../../../lib/core/data/layout.ts";
 import type { Message, Push, PushAck } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
@@ -9,7 +10,7 @@ import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/push/push.ts";
 import { Pusher } from "../../../lib/cluster/push/pusher.ts";
 import { at } from "../../support/deterministic.ts";
 import { holds } from "../../support/property.ts";
-import { json, openTestStore } from "../../support/stores.ts";
+import { damage, json, openTestStore } from "../../support/stores.ts";
 import { compared } from "../../support/explained.ts";
 
 const { copiesTimeoutMs, pushTimeoutMs } = REPLICA_DEFAULTS;
@@ -22,12 +23,12 @@ interface Bench {
   readonly write: (ticket: number, keys: readonly string[], copies: number, elapsedMs?: number) => Output[];
 }
 
-async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}): Promise<Bench> {
-  const { store } = await openTestStore("a");
+async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}, given?: Store): Promise<Bench> {
+  const store = given ?? (await openTestStore("a")).store;
   const peers = ["b", "c"].map((address) => ({ address, isUp: true }));
   let exchange = 0;
-  const given = { ...REPLICA_DEFAULTS, pushEveryMs: 0, ...options };
-  const pusher = new Pusher(store, { targets: () => peers }, given, () => ++exchange);
+  const settings = { ...REPLICA_DEFAULTS, pushEveryMs: 0, ...options };
+  const pusher = new Pusher(store, { targets: () => peers }, settings, () => ++exchange);
   for (const peer of peers) pusher.onCompared(peer, true);
   exchange = 0;
   return {
@@ -152,6 +153,19 @@ test("a lost push is repeated once with the later changes, and then leaves a gap
   write(3, ["m"], 1);
   t.deepEqual(keysAt(2 * pushTimeoutMs), ["m"]);
   t.is(pusher.confirmedBy("b"), -1);
+});
+
+test("a value that the disk has lost before its push is not sent as a deletion of the one before it", async (t) => {
+  const side = await openTestStore("a");
+  side.store.put("k", json("1"), at(0).wallMs);
+  const { gone } = side.store.put("k", json("2"), at(0).wallMs).entry;
+  await side.persist();
+  damage(side.storage, entryAt("k"));
+  const { pusher, write } = await createBench({}, (await side.reopen()).store);
+  pusher.add("k", gone, [], pusher.position);
+  write(1, ["l"], 1);
+  const keys = pushes(pusher.flush(at(0))).map(({ entries }) => entries.map(({ key }) => key).join());
+  t.deepEqual(keys, ["l", "l"]);
 });
 
 test("after a gap a peer confirms nothing until it returns the receipt for that gap", async (t) => {

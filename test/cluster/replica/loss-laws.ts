@@ -13,7 +13,7 @@ import { createMemoryNetwork } from "../../support/memory-network.ts";
 import { damage, inconsistencies, json, openTestStore } from "../../support/stores.ts";
 
 /** Nodes below the cluster level, where a change of a TTL copies the value. Only those that `meet` names can reach each other. */
-async function createNodes(names: readonly string[]) {
+async function createNodes(names: readonly string[], afterTick?: () => void) {
   const [clock, network] = [createClock(), createMemoryNetwork()];
   const storages = names.map(() => createMemoryStorage());
   const options = { peers: names, clock, network };
@@ -24,6 +24,7 @@ async function createNodes(names: readonly string[]) {
       clock.advance(1_000);
       for (const { node } of some) node.tick();
       for (let turns = 0; turns < 5; turns++) await flushMicrotasks();
+      afterTick?.();
     }
     for (const name of names) network.detach(name);
   };
@@ -65,6 +66,27 @@ const lostValue = fc.asyncProperty(loss, async ({ isNew, touches, laterTouches, 
   await meet(intact, third);
   await meet(...nodes);
   for (const { kv } of nodes) assert.deepEqual([kv.get("k") === undefined, kv.status().scrub.waiting], [isDeleted, 0]);
+});
+
+/** The third node misses the pushes, and repairs from the damaged one. */
+const lostReplacement = fc.asyncProperty(fc.nat(3), fc.boolean(), async (absences, isDeletedFirst) => {
+  let check: (() => void) | undefined = undefined;
+  const { nodes, storages, meet } = await createNodes(["damaged", "intact", "third"], () => check?.());
+  const [damaged, intact, third] = nodes as [DrivenNode, DrivenNode, DrivenNode];
+  const put = (key: string, text: string) => damaged.kv.write([{ key, value: Buffer.from(text) }]);
+  await put("k", "1");
+  await meet(...nodes);
+  for (let left = absences; left > 0; left--) await meet(damaged, intact);
+  await put("other", "1");
+  if (isDeletedFirst) await damaged.kv.write([{ key: "k", value: undefined }]);
+  await put("k", "2");
+  damage(storages[0]!, entryAt("k"), 60);
+  await scrub(damaged);
+
+  const { store } = third.node.replica;
+  check = () => assert.ok(store.quarantine.isQuarantined("k") || store.read("k").length > 0, "a lost value looks like a deletion");
+  await meet(damaged, third);
+  assert.ok(third.kv.get("other"));
 });
 
 const MIB = 2 ** 20;
@@ -113,6 +135,7 @@ const manyValues = fc.asyncProperty(fc.integer({ min: 1, max: 2 }), async (extra
 
 export const LOSS_LAWS = [
   { title: "a value that one disk has lost survives a third node's repairs", property: lostValue, numRuns: 60 },
+  { title: "a peer does not call a key missing whose next value a disk has lost", property: lostReplacement, numRuns: 20 },
   { title: "nodes converge on concurrent values of any size", property: largeValues, numRuns: 8 },
   { title: "a key takes any number of concurrent values, and moves the earliest out", property: manyValues, numRuns: 1 },
 ];
