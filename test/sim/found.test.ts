@@ -59,6 +59,10 @@ test.serial("a copy that was filled before a restart may lag while the node fill
   t.true(seen.join().includes(situation.join()), "the seed still plays this situation");
 });
 
+longTest("a receipt names the term that a put with an older token has left beside its value", async (t) => {
+  t.is((await simulate(generatePlan(2_027_310_590))).failure, undefined);
+});
+
 longTest("the operator does not forget the only address of a copied folder before the nodes have met", async (t) => {
   t.is((await simulate(generatePlan(172, { ring: true }))).failure, undefined);
 });

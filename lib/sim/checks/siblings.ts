@@ -1,5 +1,5 @@
 /** What a client sees of a key's siblings. */
-import type { Dot } from "../../core/data/dot.ts";
+import { sameDot, type Dot } from "../../core/data/dot.ts";
 import { byTime, type Sibling } from "../../core/data/entry.ts";
 import { groupsIn, isTerm, withoutTerms } from "../../core/data/lives.ts";
 
@@ -21,6 +21,12 @@ export function hiddenIn(siblings: readonly Sibling[], nowMs: number): Sibling[]
   const values = others.filter(({ value }) => Buffer.compare(value, visible!.value) !== 0).slice(0, 8);
   const groups = values.length === 0 ? [] : groupsIn(siblings).filter((group) => values.some((value) => group.includes(value)));
   return [...values, ...groups.flatMap((group) => group.filter(isTerm))];
+}
+
+/** The terms of a value that shares them with no other value. A put with an older token can leave one that its client has not seen. */
+export function termsOnlyOf(value: Dot, siblings: readonly Sibling[]): Dot[] {
+  const group = groupsIn(siblings).find((some) => some.some(({ dot }) => sameDot(dot, value))) ?? [];
+  return withoutTerms(group).length === 1 ? seenIn(group.filter(isTerm)) : [];
 }
 
 /** The siblings' dots, plus the original dots of touched values. */
