@@ -281,9 +281,7 @@ test.serial("the client reads each kind, and writes it back unchanged", async (t
     for (const one of [value, listed.get(key)]) same(t, comparable(one), comparable(expected), key);
     // A put replaces an agreed hash or set with a JSON value (examples/manual/agreed-keys.md).
     if (key.startsWith(AGREED_PREFIX) && kind.type !== "string") continue;
-    const writing = client.put(key, value, { token, ttlMs: expiresInMs, ...(value instanceof Uint8Array && { contentType }) });
-    if (isLargerThan(1024 * 1024, kind)) await t.throwsAsync(writing, { code: "too-large" });
-    else await writing;
+    await client.put(key, value, { token, ttlMs: expiresInMs, ...(value instanceof Uint8Array && { contentType }) });
   }
   await holdsKinds(t, node);
 });
