@@ -224,6 +224,9 @@ test.serial("a cluster gains and drops the setting by rolling restarts", async (
     startTestNode(t, { port: ports[at]!, peers, name: `node${at}`, folder: `${home}/${at}`, timeoutMs: PRIMARY.timeoutMs, ...setting });
   const nodes = await Promise.all(range(3).map((at) => start(at, {})));
   let count = 0;
+  // A node that has never held data stops beside a primary that it was not told of.
+  await nodes[0]!.keys.write([put(`key${count++}`)]);
+  await until("all nodes to have a key", () => nodes.every(({ kv }) => kv.status().keys === count), nodes);
   for (const setting of [PRIMARY, { primary: false }]) {
     for (const at of range(3)) {
       await nodes[at]!.stop();
