@@ -37,12 +37,12 @@ test("broker URLs are parsed, and invalid ones get a helpful error", (t) => {
     ["embedded://0.0.0.0", /needs a password, .*embedded:\/\/NAME:PASSWORD@/],
     ["", /is not the URL/],
   ];
-  t.throws(() => checkNodeOptions({ peers: [], mqtt: "mqtt://broker.example" }), {
+  t.throws(() => checkNodeOptions({ peers: [], memory: true, mqtt: "mqtt://broker.example" }), {
     message: /^anyone who can reach the broker at broker.example could/,
   });
   for (const mqtt of ["mqtt://me:word@broker.example", "mqtt://[::1]", "mqtt://127.0.0.2"])
-    t.notThrows(() => checkNodeOptions({ peers: [], mqtt }));
-  t.notThrows(() => checkNodeOptions({ peers: [], mqtt: "mqtt://broker.example", insecure: true }));
+    t.notThrows(() => checkNodeOptions({ peers: [], memory: true, mqtt }));
+  t.notThrows(() => checkNodeOptions({ peers: [], memory: true, mqtt: "mqtt://broker.example", insecure: true }));
   for (const [given, message] of refusals) {
     const error = t.throws(() => readBrokerAddress(given), { code: "invalid", message }, given);
     t.notRegex(error.message, /cret/);
