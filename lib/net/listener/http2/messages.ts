@@ -16,7 +16,7 @@ import { THIS_PROCESS } from "../../../core/interface/requester.ts";
 import type { Meter, Routed, RouteMeter } from "../meter.ts";
 
 /** The body bytes that each connection has received. */
-const arrivals = new WeakMap<Http2Session, { bytes: number }>();
+const arrivals = new WeakMap<Http2Session | ServerHttp2Stream, { bytes: number }>();
 
 /** So a body that has stalled on a busy connection still ends, after half an hour. */
 const OTHERS_BYTES_MAX = 16 * 1024 * 1024;
@@ -35,7 +35,8 @@ export class Http2Request extends Http2ServerRequest {
     // A request without a declared length may still have a body. HTTP/1.1 signals that with this header.
     if (!stream.endAfterHeaders && headers["content-length"] === undefined) headers["transfer-encoding"] = "chunked";
     super(stream, headers, options, rawHeaders);
-    this.#arrivals = arrivals.getOrInsert(stream.session!, { bytes: 0 });
+    // A stream that was reset along with its headers has no session any more.
+    this.#arrivals = arrivals.getOrInsert(stream.session ?? stream, { bytes: 0 });
     this.#arrivedBefore = this.#arrivals.bytes;
     // Node would report an aborted body as complete.
     stream.on("aborted", () => this.destroy());
