@@ -15,7 +15,7 @@ const PURE = [
 ];
 
 /** All protocols share the event loop and the memory through these. */
-const PACING = ["lib/runtime/turns.ts", "lib/runtime/fan-out.ts", "lib/runtime/memory.ts"];
+const PACING = ["lib/runtime/turns.ts", "lib/runtime/fan-out.ts", "lib/runtime/memory.ts", "lib/runtime/body-budget.ts"];
 
 /**
  * A layer is a folder or file of lib/, or cmd. Besides its own files it may import:
