@@ -10,6 +10,7 @@ import { ageWithEachBatch, MANY_RESTARTS } from "../../support/aging.ts";
 import { send as request } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { PATIENCE_MS } from "../../support/patience.ts";
 import { SEED, holds } from "../../support/property.ts";
 import { startRing } from "../../support/rings.ts";
 import { countInSmallSteps } from "../../support/small-steps.ts";
@@ -236,6 +237,8 @@ for (const [cluster, start] of Object.entries(CLUSTERS) as [ClusterKind, (typeof
         assertSame(redis, node, cluster === "a ring, without tags" ? withoutScripts(program) : program, cluster),
       );
       await holds(t, property, { seed: SEED + at, numRuns: Math.ceil(RUNS / nodes.length), plugins: [fc.unbiased()] });
+      // The next node may use the other holder, whose FLUSHALL spares the writes that have not reached it yet.
+      if (cluster === "a ring, with one tag") t.is(await node("WAIT", "1", String(PATIENCE_MS)), ":1");
     }
   });
 
