@@ -1,10 +1,10 @@
 /** The etcd group in the output of `concord status` and `concord doctor`. */
 import { groupSummary, memberState } from "../../lib/client/doctor/verdict.ts";
-import type { EtcdGroup } from "../../lib/client/doctor/cluster-status.ts";
+import type { AgreementView } from "../../lib/client/doctor/cluster-status.ts";
 import { printable, table, type Paint } from "./terminal.ts";
 
 /** Starts with an empty line. Empty for a node without --agree. */
-export function agreementLines(group: EtcdGroup | undefined, paint: Paint): string[] {
+export function agreementLines(group: AgreementView | undefined, paint: Paint): string[] {
   if (group === undefined) return [];
   const summary = paint(group.hasMajority ? "green" : "red", printable(groupSummary(group)));
   if (group.members.length === 0) return ["", summary];

@@ -1,7 +1,10 @@
 /** The parts of a node's status response that the page uses. See "Status" in examples/manual/monitoring.md. */
 import type { AttentionCode, DownCause } from "../../core/interface/problems.ts";
-import type { ClockView, MemberView, PeerFacts } from "../../core/interface/status.ts";
+import type { RingZones } from "../../core/interface/ring-status.ts";
+import type { AgreementView, ClockView, MemberView, PeerFacts } from "../../core/interface/status.ts";
 import type { Stranger, VoterStatus } from "../../core/interface/voters.ts";
+
+export type { AgreementView };
 
 export interface SlotsReport {
   readonly open: number;
@@ -41,7 +44,7 @@ export interface NodeReport {
   readonly disk?: { readonly usedBytes: number; readonly freeBytes: number; readonly sizeBytes: number; readonly grownBytes: number };
   readonly history?: History;
   /** Missing without --agree. */
-  readonly agreement?: EtcdGroup;
+  readonly agreement?: AgreementView;
   /** Both are missing without --primary. A partitioned node has only the name. */
   readonly primaryName?: string;
   readonly primary?: PrimaryReport;
@@ -80,23 +83,6 @@ export interface SplitReport {
   readonly yielded: string;
   readonly fromMs: number;
   readonly untilMs: number;
-}
-
-export interface EtcdGroup {
-  readonly mode: "member" | "client" | "external" | "alone";
-  readonly hasMajority: boolean;
-  readonly why?: string | undefined;
-  readonly leader?: string | undefined;
-  readonly voters: number;
-  readonly needed: number;
-  readonly members: readonly {
-    readonly name: string;
-    readonly url: string;
-    readonly role: string;
-    readonly isUp?: boolean;
-    readonly movedTo?: string | undefined;
-  }[];
-  readonly version?: string;
 }
 
 export interface Repairing {
@@ -224,23 +210,7 @@ export interface MoveReport {
   readonly stuck?: string;
 }
 
-/** All fields are missing if no node has a zone. */
-export interface ZonesReport {
-  readonly zones?: readonly ZoneReport[];
-  readonly nodesWithoutZone?: readonly string[];
-  readonly waitsForZones?: true;
-}
-
-export interface ZoneReport {
-  readonly name: string;
-  readonly nodes: readonly string[];
-  /** The number of partitions on its fullest node. */
-  readonly partitionsPerNode: number;
-  /** The partitions that its loss would take out. */
-  readonly atRisk: readonly number[];
-}
-
-export interface PartitionsReport extends ZonesReport {
+export interface PartitionsReport extends RingZones {
   readonly total: number;
   readonly copies: number;
   /** The number of nodes in the layout table. */

@@ -1,9 +1,10 @@
 /** Finds what is wrong with the placement of a ring's copies. `concord ring` shows the same findings as doctor and the page. */
-import type { Cluster, MoveReport, ZoneReport, ZonesReport } from "./cluster-status.ts";
+import type { RingZone, RingZones } from "../../core/interface/ring-status.ts";
+import type { Cluster, MoveReport } from "./cluster-status.ts";
 import type { Finding } from "./finding.ts";
 import { listed, plural, rangesText } from "./wording.ts";
 
-type Layout = ZonesReport & { readonly copies: number };
+type Layout = RingZones & { readonly copies: number };
 
 export function layoutFindings({ nodes }: Cluster): Finding[] {
   const partitions = nodes[0]?.status?.partitions;
@@ -25,7 +26,7 @@ export function zoneFindings(layout: Layout): Finding[] {
   return [...zones.flatMap((zone) => dependenceOn(zone, layout)), ...missingZones(layout), ...unequalZones(zones)];
 }
 
-function dependenceOn({ name, atRisk }: ZoneReport, { copies, zones = [], nodesWithoutZone = [] }: Layout): Finding[] {
+function dependenceOn({ name, atRisk }: RingZone, { copies, zones = [], nodesWithoutZone = [] }: Layout): Finding[] {
   if (atRisk.length === 0) return [];
   const what = `Losing zone ${name} would take out ${plural(atRisk.length, "partition")}`;
   const fact = `All complete copies of ${rangesText(atRisk)} are in this zone.`;
@@ -41,7 +42,7 @@ function missingZones({ nodesWithoutZone: names = [], waitsForZones }: Layout): 
   return [{ what: `${listed(names)} ${names.length === 1 ? "has" : "have"} no zone`, isBad: false, text }];
 }
 
-function unequalZones(zones: readonly ZoneReport[]): Finding[] {
+function unequalZones(zones: readonly RingZone[]): Finding[] {
   const byLoad = [...zones].sort((one, other) => one.partitionsPerNode - other.partitionsPerNode);
   const emptiest = byLoad[0];
   const fullest = byLoad.at(-1);

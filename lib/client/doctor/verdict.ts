@@ -1,5 +1,6 @@
 /** Summarises the cluster's health in a sentence or two: which nodes are up, and whether they are in sync. */
-import { causeOf, nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "./cluster-status.ts";
+import type { AgreementView } from "../../core/interface/status.ts";
+import { causeOf, nameOf, type Cluster, type ClusterNode } from "./cluster-status.ts";
 import { primariesIn, primaryReportOf, primarySummary } from "./primary-findings.ts";
 import { votersInEffect, votersSummary } from "./voter-findings.ts";
 import { fineDurationText } from "../../core/durations.ts";
@@ -22,7 +23,7 @@ export function verdictOf(cluster: Cluster): string {
 }
 
 /** The leader and the majority of the etcd group. */
-export function groupSummary({ mode, hasMajority, why, leader, voters, needed, members }: EtcdGroup): string {
+export function groupSummary({ mode, hasMajority, why, leader, voters, needed, members }: AgreementView): string {
   if (mode === "alone") return "Agreed keys are kept by this node alone, because etcd is not installed.";
   if (!hasMajority) return `Agreed keys are unavailable: ${why}.`;
   const up = members.filter((member) => member.role !== "learner" && member.isUp === true).length;
@@ -32,7 +33,7 @@ export function groupSummary({ mode, hasMajority, why, leader, voters, needed, m
   return `Agreed keys are available. ${state}, a majority is ${needed}, and the leader is ${leader ?? "being elected"}.`;
 }
 
-export function memberState(member: EtcdGroup["members"][number]): string {
+export function memberState(member: AgreementView["members"][number]): string {
   if (member.movedTo !== undefined) return `moved to ${member.movedTo}`;
   return member.isUp === undefined ? "-" : member.isUp ? "up" : "down";
 }
