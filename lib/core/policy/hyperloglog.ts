@@ -37,8 +37,11 @@ export function cachedCountIn(bytes: Uint8Array): bigint | undefined {
   return (bytes[HEADER_BYTES - 1]! & STALE) === 0 ? Buffer.from(bytes.subarray(0, HEADER_BYTES)).readBigInt64LE(COUNT_AT) : undefined;
 }
 
+/** Keeps its registers in the dense encoding, so that adding to a stored value costs two copies and no conversion. */
 export class HyperLogLog {
-  readonly registers = new Uint8Array(REGISTERS);
+  /** Each register is read as two bytes, so the last one needs a spare byte. */
+  readonly #dense = Buffer.alloc(DENSE_BYTES + 1);
+  #isEmpty = true;
   /** As in Redis, a dense value never becomes sparse again. */
   #isDense = false;
 
@@ -50,28 +53,38 @@ export class HyperLogLog {
     return true;
   }
 
+  register(index: number): number {
+    return registerIn(this.#dense, index);
+  }
+
   /** Returns whether the register has changed. */
   raise(index: number, value: number): boolean {
-    if (value <= this.registers[index]!) return false;
-    this.registers[index] = value;
+    const rise = value - this.register(index);
+    if (rise <= 0) return false;
+    const at = HEADER_BYTES + ((6 * index) >> 3);
+    this.#dense.writeUInt16LE(this.#dense.readUInt16LE(at) + (rise << ((6 * index) & 7)), at);
+    this.#isEmpty = false;
     return true;
   }
 
   encode(): Buffer {
-    const bytes = (this.#isDense ? undefined : encodeSparse(this.registers)) ?? encodeDense(this.registers);
+    const bytes = (this.#isDense ? undefined : encodeSparse(this)) ?? Buffer.from(this.#dense.subarray(0, DENSE_BYTES));
     bytes.set(MAGIC);
     bytes[HEADER_BYTES - 1] = STALE;
     return bytes;
   }
 
-  /** Three bytes hold four registers. */
   #includeDense(bytes: Uint8Array): void {
+    if (this.#isEmpty) this.#dense.set(bytes.subarray(HEADER_BYTES), HEADER_BYTES);
+    else for (let index = 0; index < REGISTERS; index++) this.raise(index, registerIn(bytes, index));
+    this.#isEmpty = false;
     this.#isDense = true;
-    for (let index = 0, at = HEADER_BYTES; index < REGISTERS; index += 4, at += 3) {
-      const four = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
-      for (let i = 0; i < 4; i++) this.raise(index + i, (four >> (6 * i)) & 63);
-    }
   }
+}
+
+function registerIn(dense: Uint8Array, index: number): number {
+  const at = HEADER_BYTES + ((6 * index) >> 3);
+  return ((dense[at]! | ((dense[at + 1] ?? 0) << 8)) >> ((6 * index) & 7)) & 63;
 }
 
 /** Visits the registers that are not zero. Returns whether the runs cover exactly all registers. */
@@ -87,23 +100,14 @@ function forEachRun(bytes: Uint8Array, visit: (index: number, value: number) => 
   return at === bytes.length && index === REGISTERS;
 }
 
-function encodeDense(registers: Uint8Array): Buffer {
-  const bytes = Buffer.alloc(DENSE_BYTES);
-  for (let index = 0, at = HEADER_BYTES; index < REGISTERS; index += 4, at += 3) {
-    const four = registers[index]! | (registers[index + 1]! << 6) | (registers[index + 2]! << 12) | (registers[index + 3]! << 18);
-    bytes.writeUIntLE(four, at, 3);
-  }
-  return bytes;
-}
-
 /** Undefined if the registers need the dense encoding. */
-function encodeSparse(registers: Uint8Array): Buffer | undefined {
+function encodeSparse(sketch: HyperLogLog): Buffer | undefined {
   const codes: number[] = [];
   for (let index = 0; index < REGISTERS;) {
-    const value = registers[index]!;
+    const value = sketch.register(index);
     const runMax = Math.min(value === 0 ? REGISTERS : 4, REGISTERS - index);
     let run = 1;
-    while (run < runMax && registers[index + run] === value) run++;
+    while (run < runMax && sketch.register(index + run) === value) run++;
     if (value > 0) codes.push(0x80 | ((value - 1) << 2) | (run - 1));
     else if (run > 64) codes.push(0x40 | ((run - 1) >> 8), (run - 1) & 0xff);
     else codes.push(run - 1);

@@ -4,7 +4,7 @@ import test from "ava";
 import * as fc from "fast-check";
 import { addElement, estimate } from "../../../lib/api/commands/binary/cardinality.ts";
 import { latestOf } from "../../../lib/core/data/entry.ts";
-import { HyperLogLog } from "../../../lib/core/policy/hyperloglog.ts";
+import { HyperLogLog, REGISTERS } from "../../../lib/core/policy/hyperloglog.ts";
 import { withoutTerms } from "../../../lib/core/data/lives.ts";
 import { holds } from "../../support/property.ts";
 import { CommandNodes } from "../collections/command-nodes.ts";
@@ -22,7 +22,8 @@ function unionOf(...values: readonly Uint8Array[]): HyperLogLog {
   return union;
 }
 
-const isSame = (a: HyperLogLog, b: HyperLogLog): boolean => Buffer.compare(a.registers, b.registers) === 0;
+const INDEXES = Array.from({ length: REGISTERS }, (_, index) => index);
+const isSame = (a: HyperLogLog, b: HyperLogLog): boolean => INDEXES.every((index) => a.register(index) === b.register(index));
 
 /** Overlapping ranges of numbers. The large ones need the dense encoding. */
 const anyElements = fc

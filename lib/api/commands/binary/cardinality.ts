@@ -63,9 +63,9 @@ function murmurHash64A(bytes: Buffer): Word {
 }
 
 /** The improved raw estimator of "New cardinality estimation algorithms for HyperLogLog sketches" (arXiv:1702.01284). */
-export function estimate({ registers }: HyperLogLog): number {
+export function estimate(sketch: HyperLogLog): number {
   const histogram = new Uint32Array(64);
-  for (let index = 0; index < REGISTERS; index++) histogram[registers[index]!]!++;
+  for (let index = 0; index < REGISTERS; index++) histogram[sketch.register(index)]!++;
   let sum = REGISTERS * tau(1 - histogram[RANK_BITS + 1]! / REGISTERS);
   for (let rank = RANK_BITS; rank >= 1; rank--) sum = (sum + histogram[rank]!) / 2;
   sum += REGISTERS * sigma(histogram[0]! / REGISTERS);
