@@ -1,9 +1,9 @@
 /**
- * An LRU cache of parse results for large values. One command reads a hash or a set several times, and the next command often reads the
+ * An LRU cache of parse results. One command reads a hash or a set several times, and the next command often reads the
  * same value. Without it, an HSET on a whole hash of 300 fields takes 40 % more CPU time on three nodes.
  */
 
-/** Smaller values parse in microseconds, and would only evict the large ones. */
+/** Smaller values would only evict the large ones, so just the last of them is kept. One `INCR` reads its counter three times. */
 const BYTES_MIN = 1_024;
 
 /** The total size of the cached inputs. Their parse results take about ten times as much. */
@@ -20,8 +20,13 @@ export interface CachedParser<T> {
 export function cachedParser<T>(parse: (bytes: Uint8Array) => T): CachedParser<T> {
   /** Most recently used first. */
   const cache: { readonly bytes: Buffer; readonly parsed: T }[] = [];
+  let small: (typeof cache)[number] | undefined;
   const lookUp = (bytes: Uint8Array, onMiss: typeof parse): T => {
-    if (bytes.length < BYTES_MIN || bytes.length > BYTES_MAX) return onMiss(bytes);
+    if (bytes.length > BYTES_MAX) return onMiss(bytes);
+    if (bytes.length < BYTES_MIN) {
+      if (small?.bytes.equals(bytes) !== true) small = { bytes: Buffer.from(bytes), parsed: onMiss(bytes) };
+      return small.parsed;
+    }
     const at = cache.findIndex((one) => one.bytes.equals(bytes));
     const found = at >= 0 ? cache.splice(at, 1)[0]! : { bytes: Buffer.from(bytes), parsed: onMiss(bytes) };
     cache.unshift(found);
