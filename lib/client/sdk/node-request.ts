@@ -114,6 +114,8 @@ function send(
     signal,
     // Nodes never redirect, and following a redirect could leak the token.
     redirect: "error",
+    // Without redirects and a window for a password prompt, `fetch` need not copy the request and its body for a second try.
+    window: null,
     ...BROWSER_OPTIONS,
   });
 }
