@@ -27,6 +27,8 @@ const rotation = (): Words[] => [
   ["lpush", "log", SHORT],
   ["rpop", "log"],
 ];
+const newBit = (day: number): Words => ["setbit", `seen:${day}`, below(1e6), 1];
+const bitReadBack = (day: number): Words[] => [newBit(day), ["getbit", `seen:${day}`, below(1e6)]];
 
 function pageAt(rank: number): Words[] {
   return [["zrevrange", "board", rank, rank + 9, "withscores"]];
@@ -79,6 +81,13 @@ export const PATTERNS: readonly Pattern[] = [
   { name: "ten members at a random rank", request: (size) => pageAt(below(size)), write: newScore },
   { name: "SET", request: () => [["set", `short:${below(KEYS)}`, SHORT]] },
   { name: "SET and DBSIZE", request: () => [["set", `short:${below(KEYS)}`, SHORT], ["dbsize"]] },
+  {
+    name: "SET and SCAN",
+    request: () => [
+      ["set", `short:${below(KEYS)}`, SHORT],
+      ["scan", 0, "match", "short:*"],
+    ],
+  },
   { name: "SET and RANDOMKEY", request: () => [["set", `short:${below(KEYS)}`, SHORT], ["randomkey"]] },
   {
     name: "SPOP and SADD, among 100,000",
@@ -88,6 +97,10 @@ export const PATTERNS: readonly Pattern[] = [
     ],
   },
   { name: "SET of 100 kB", request: () => [["set", `large:${below(100)}`, LARGE]] },
+  { name: "APPEND to 100 kB", request: () => [["append", `large:${below(100)}`, "0123456789"]] },
+  { name: "SETBIT of 125 kB", request: () => [newBit(below(BITMAPS))] },
+  { name: "SETBIT and GETBIT", request: () => bitReadBack(below(BITMAPS)) },
+  { name: "PFADD", request: () => [["pfadd", `visitors:${below(BITMAPS)}`, `user${below(1e9)}`]] },
   { name: "HSET of ten fields", request: () => [["hset", `profile:${below(PROFILES)}`, ...fields()]] },
   { name: "HINCRBY", request: () => [["hincrby", `views:${below(KEYS)}`, `page${below(10)}`, 1]] },
   { name: "XADD", request: () => [["xadd", `clicks:${below(100)}`, "*", "page", SHORT]] },
