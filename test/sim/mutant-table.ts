@@ -199,6 +199,7 @@ const operations: readonly Mutant[] = [
     file: "lib/core/data/condition.ts",
     find: "const shown = unended(siblings, nowMs);",
     replace: "const shown = unended(siblings, 0);",
+    test: ["core/data/condition", "expired values count as absent"],
   },
   {
     name: "a touch resolves conflicts",

@@ -117,7 +117,6 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
       "this.removeOwnValue(state.expiredBase);",
       "",
     ],
-    ["a copy of a deleted whole value is kept", "store/copies.ts", "copies.length === 0 ||", "copies.length >= 0 ||"],
   ].map(([name, file, find, replace]) => ({
     name: `collection laws: ${name}`,
     laws: true,
@@ -126,10 +125,18 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     replace: replace!,
   })),
   {
+    name: "a copy of a deleted value is kept",
+    file: "lib/core/store/copies.ts",
+    find: "copies.length === 0 ||",
+    replace: "copies.length >= 0 ||",
+    test: ["core/store/touches", "a copy does not resurrect"],
+  },
+  {
     name: "peers count as copies of a deletion that damage has interrupted",
     file: "lib/cluster/replica/write.ts",
     find: "if (isOperationTorn) pusher.requireRepair();",
     replace: "",
+    test: ["cluster/push/pusher", "interrupted a deletion"],
   },
   {
     name: "caches: a batch leaves its summaries unwritten",

@@ -3,13 +3,6 @@ import type { Mutant } from "./mutants-of-repair.ts";
 
 const found: readonly (Mutant & { readonly plan: string })[] = [
   {
-    plan: "slow-time-reply",
-    name: "a reply that took seconds shifts a correct cluster time",
-    file: "lib/core/time/own-time.ts",
-    find: "aheadMs - doubtfulMs",
-    replace: "aheadMs",
-  },
-  {
     plan: "quick-empty-return",
     name: "a node that returns empty before it is marked down is refused",
     file: "lib/cluster/membership/admission.ts",
@@ -29,13 +22,6 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     file: "lib/sim/world/faults.ts",
     find: "!haveFormedSeparately(world, machines)",
     replace: "true",
-  },
-  {
-    plan: "inherited-guess",
-    name: "the checks blame a node for a wrong time that it took from a peer",
-    file: "lib/sim/checks/lifetimes.ts",
-    find: "if (isGuessing && peers.some((peer) => this.#lost.has(peer))) this.#lost.add(node);",
-    replace: "",
   },
   {
     plan: "forgotten-reader",
@@ -253,6 +239,20 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     file: "lib/cluster/membership/cluster-level.ts",
     find: "filter(({ instance }) => !this.#upgraded.has(instance));",
     replace: "filter(({ instance, member }) => member?.isUp === true && !this.#upgraded.has(instance));",
+  },
+  {
+    plan: "unsaved-source",
+    name: "a source is saved as a member only on the next tick",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: " && this.#deps.isFilled()",
+    replace: "",
+  },
+  {
+    plan: "older-claim",
+    name: "a batch of an older claim is confirmed",
+    file: "lib/cluster/primary/primary-mode.ts",
+    find: "extras?.claim !== undefined && sameClaim(extras.claim, leader.claim)",
+    replace: "true",
   },
 ];
 

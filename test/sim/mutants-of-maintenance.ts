@@ -101,6 +101,7 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
     file: "lib/core/store/store.ts",
     find: "newValues + unseen.length > 0",
     replace: "unseen.length > 0",
+    test: ["core/store/guards", "the answer to a read overtook"],
   },
   {
     name: "the point of the empty cluster ends the wait of a voter that restarts",
@@ -110,15 +111,10 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
-    name: "first copy: a source is saved as a member only on the next tick",
-    file: "lib/cluster/replica/member-exchange.ts",
-    find: " && this.#deps.isFilled()",
-    replace: "",
-  },
-  {
     name: "first copy: a repair from a peer that has become filled meanwhile ends the wait",
     file: SHARE,
     find: " && !isOutdated",
     replace: "",
+    test: ["cluster/maintenance/full-share", "filled meanwhile"],
   },
 ];

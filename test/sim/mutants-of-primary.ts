@@ -13,12 +13,6 @@ const bugs: readonly Mutant[] = [
     replace: "votes.includes(peer)",
   },
   {
-    name: "a batch of an older claim is confirmed",
-    file: MODE,
-    find: "extras?.claim !== undefined && sameClaim(extras.claim, leader.claim)",
-    replace: "true",
-  },
-  {
     name: "a follower confirms after a gap",
     file: "lib/cluster/push/pusher.ts",
     find: "confirmedSince(undefined)",

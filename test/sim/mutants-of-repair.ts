@@ -18,6 +18,8 @@ export interface Mutant {
   readonly scenario?: string;
   /** The bug is sought with this plan of found/ instead. A seed then varies only what the plan leaves open, such as the delays. */
   readonly plan?: string;
+  /** The bug is too rare for random plans, so a scripted test must fail instead. `file` lies in test/, and has no extension. */
+  readonly test?: readonly [file: string, partOfTitle: string];
 }
 
 const repair: readonly Mutant[] = [

@@ -7,6 +7,14 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: "lib/cluster/expiry/sweep.ts",
     find: " && take(LEFTOVER, prefixEnd(LEFTOVER))",
     replace: "",
+    test: ["cluster/expiry/freeing", "last two fields"],
+  },
+  {
+    name: "a reply that took seconds shifts a correct cluster time",
+    file: "lib/core/time/own-time.ts",
+    find: "aheadMs - doubtfulMs",
+    replace: "aheadMs",
+    test: ["core/time/cluster-time", "a slow reply confirms"],
   },
   {
     name: "values expire by the local clock instead of the cluster time",
@@ -20,6 +28,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: "lib/cluster/expiry/sweep.ts",
     find: "isBusy || !isCertain)",
     replace: "isBusy)",
+    test: ["cluster/expiry/reboots", "shared guess is years ahead"],
   },
   {
     name: "reboots: a guessed time removes collections beyond its floor",
@@ -55,7 +64,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     name: "power cuts: nodes whose clocks differ keep their own guesses",
     file: "lib/core/time/time-votes.ts",
     find: "earliestOf([...clocks, ...peers])",
-    replace: "[ours]",
+    replace: "[ballot.ours]",
   },
   {
     name: "power cuts: corrected clocks never replace a confirmed time",
@@ -74,14 +83,14 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: "lib/core/time/time-votes.ts",
     find: "middleOf(shared, ballot) : [ballot.ours]",
     replace: "middleOf(shared, ballot) : clocksOf([ballot.ours], -Infinity)",
-    primary: true,
+    test: ["core/time/cluster-time", "whose follower dies"],
   },
   {
     name: "power cuts: a primary returns to its own clock when its peers fall silent",
     file: "lib/core/time/time-votes.ts",
     find: "ballot.members > 1 && !ballot.isClockNew",
     replace: "ballot.members < 1 && !ballot.isClockNew",
-    primary: true,
+    test: ["core/time/cluster-time", "whose follower dies"],
   },
   {
     name: "power cuts: an election steps to the only clock that has a vote",

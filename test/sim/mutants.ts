@@ -1,12 +1,12 @@
 /**
  * `npm run sim:mutants`: plants each bug from mutant-table.ts in a copy of the sources and runs the simulator on it. If no seed catches a
- * bug, the checks have a gap and the command fails. mutant-verdict.ts defines "caught".
+ * bug, the checks have a gap and the command fails. A rare bug may name a scripted test instead. mutant-verdict.ts defines "caught".
  *
  * Most bugs share one copy and one process, and are switched on one at a time (mutant-switches.ts). With `--apart` each bug gets its own,
  * which takes three times as long and must give the same result. `--reseed` searches longer, and saves the seeds that have moved.
  * Other arguments select bugs by a part of their name.
  */
-import { fork, type ChildProcess } from "node:child_process";
+import { fork, spawnSync, type ChildProcess } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { build, type Plugin } from "esbuild";
@@ -57,7 +57,8 @@ const startedMs = performance.now();
 const rows: Row[] = [];
 /** Results of the unchanged program, cached by seed and faults. Many bugs are caught by the same few seeds. */
 const unchanged = new Map<string, string | undefined>();
-const isolated = new Set(chosen.filter((mutant) => process.argv.includes("--apart") || definitionError(mutant) !== undefined));
+const isApart = process.argv.includes("--apart");
+const isolated = new Set(chosen.filter((mutant) => isApart || mutant.test !== undefined || definitionError(mutant) !== undefined));
 mkdirSync(COPIES, { recursive: true });
 const folder = mkdtempSync(join(COPIES, "mutants-"));
 // A whole node reads its version from there.
@@ -123,7 +124,9 @@ async function runMutant(mutant: Mutant): Promise<Row> {
 function searchFor(mutant: Mutant): Promise<MutantResult | string> {
   const { file, find, replace } = mutant;
   if (!isolated.has(mutant)) return searchIn(shared, mutant);
-  const own = createCopy("own", new Map([[file, textOf(file).replace(find, () => replace)]]));
+  const sources = new Map([[file, textOf(file).replace(find, () => replace)]]);
+  if (mutant.test !== undefined) return runTest(mutant.test, sources);
+  const own = createCopy("own", sources);
   return searchIn(own, mutant).finally(() => own.close());
 }
 
@@ -144,10 +147,25 @@ function trialOf({ name: _name, file: _file, find: _find, replace: _replace, ...
 }
 
 async function runUnchanged(seed: number, mutant: Mutant): Promise<string | undefined> {
+  if (mutant.test !== undefined) return failedCheckOf(await runTest(mutant.test, new Map()));
   const trial = trialOf(mutant, seed);
   const key = JSON.stringify(trial);
   if (!unchanged.has(key)) unchanged.set(key, failedCheckOf(await shared.run(trial)));
   return unchanged.get(key);
+}
+
+/** The title of the test that fails counts as the failed check. */
+async function runTest([file, title]: NonNullable<Mutant["test"]>, sources: ReadonlyMap<string, string>): Promise<MutantResult | string> {
+  // ava ignores files in node_modules.
+  const path = `dist/test/planted-${process.pid}.test.js`;
+  const problem = await compile(`test/${file}.test.ts`, path, sources);
+  if (problem !== undefined) return problem;
+  const ava = ["node_modules/ava/entrypoints/cli.js", "--config=.ci/ava.config.js", "--tap", `--match=*${title}*`, path];
+  const { stdout } = spawnSync(process.execPath, ava, { cwd: ROOT, encoding: "utf8", timeout: HANG_MS });
+  rmSync(path);
+  const [, check, detail] = /^not ok \d+ - (.*)\n([^]*)/m.exec(stdout) ?? [];
+  if (check?.includes(title) === true) return { seeds: 1, seed: 1, check, detail };
+  return sources.size === 0 && check === undefined ? { seeds: 1, seed: 1, check, detail } : (check ?? `the test "${title}" passes`);
 }
 
 function failedCheckOf(outcome: TrialResult | string): string | undefined {
@@ -157,7 +175,7 @@ function failedCheckOf(outcome: TrialResult | string): string | undefined {
 /** `sources` maps paths to the text that replaces those files. */
 function createCopy(name: string, sources: ReadonlyMap<string, string>): Copy {
   const path = join(folder, `${name}.mjs`);
-  const compiled = compile(path, sources);
+  const compiled = compile(CHILD, path, sources);
   let child: ChildProcess | undefined;
   const close = (): void => {
     child?.kill("SIGKILL");
@@ -182,7 +200,7 @@ function requestTrial(child: ChildProcess, trial: Trial): Promise<TrialResult | 
 }
 
 /** Returns an error message on failure. Types are not checked, because some planted bugs would be type errors. */
-function compile(outfile: string, sources: ReadonlyMap<string, string>): Promise<string | undefined> {
+function compile(entry: string, outfile: string, sources: ReadonlyMap<string, string>): Promise<string | undefined> {
   const planting: Plugin = {
     name: "plants the bugs",
     setup: (compiler) =>
@@ -192,7 +210,7 @@ function compile(outfile: string, sources: ReadonlyMap<string, string>): Promise
       }),
   };
   return build({
-    ...{ entryPoints: [CHILD], outfile, logLevel: "silent", plugins: [planting] },
+    ...{ entryPoints: [entry], outfile, logLevel: "silent", plugins: [planting] },
     ...{ bundle: true, packages: "external", platform: "node", format: "esm", target: "es2023" },
   }).then(
     () => undefined,

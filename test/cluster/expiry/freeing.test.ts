@@ -24,6 +24,20 @@ for (const [name, count, mode] of [
     t.deepEqual(cluster.stored(keys), []);
   });
 
+test("a hash whose last two fields were removed at different nodes leaves nothing behind", async (t) => {
+  const cluster = await SessionCluster.started(listing(2));
+  const [key] = KEYS as [string];
+  await cluster.run("n1", [setField(key, "n1"), setField(key, "n2", HOUR_MS)]);
+  const heal = cluster.isolate("n2");
+  for (const node of ["n1", "n2"]) {
+    const changes = [{ kind: "remove", name: Buffer.from(node) }] as const;
+    await cluster.run(node, [{ key, value: undefined, collection: { type: "hash", changes } }]);
+  }
+  heal();
+  await cluster.pass(MINUTE_MS);
+  t.deepEqual(cluster.stored([key]), []);
+});
+
 test("full disks recover through expiry, although each has refused writes of the other", async (t) => {
   const cluster = await SessionCluster.started(listing(2));
   const disks = cluster.running.map(({ disk }) => disk);

@@ -1,13 +1,19 @@
 /** Pushing to all peers, and write quorums: a client gets its reply when enough peers hold the whole write, or at the timeout. */
 import test from "ava";
 import * as fc from "fast-check";
-import { entryAt } from "../../../lib/core/data/layout.ts";
+import { entryAt, prefixEnd } from "../../../lib/core/data/layout.ts";
 import type { Message, Push, PushAck } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/push/push.ts";
 import { Pusher } from "../../../lib/cluster/push/pusher.ts";
+import { membersPrefix } from "../../../lib/core/data/reserved-keys.ts";
+import { atOnce } from "../../../lib/core/steps.ts";
+import type { Copy } from "../../../lib/cluster/replica/copy.ts";
+import { applyWrite } from "../../../lib/cluster/replica/write.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { createDrivenNode } from "../../support/driven-nodes.ts";
 import { at } from "../../support/deterministic.ts";
 import { holds } from "../../support/property.ts";
 import { damage, json, openTestStore } from "../../support/stores.ts";
@@ -166,6 +172,24 @@ test("a value that the disk has lost before its push is not sent as a deletion o
   write(1, ["l"], 1);
   const keys = pushes(pusher.flush(at(0))).map(({ entries }) => entries.map(({ key }) => key).join());
   t.deepEqual(keys, ["l", "l"]);
+});
+
+test("after damage has interrupted a deletion, no peer counts as a complete copy", async (t) => {
+  const storage = createMemoryStorage();
+  const { kv } = await createDrivenNode("a", { storage });
+  const changes = ["1", "2", "3"].map((name) => ({ kind: "set", name: Buffer.from(name) }) as const);
+  await kv.apply([{ kind: "members", key: "k", collection: { type: "set", changes } }]);
+  const { store } = await openTestStore("a", { storage });
+  const { pusher, write } = await createBench({}, store);
+  // A deletion removes the key's own value first, and then the members that it has hidden.
+  write(1, ["k"], 1);
+  for (const [peer, push] of sent(pusher.flush(at(0)))) pusher.onAck(peer, ack(push.exchange), at(0));
+  const { rows } = storage.range(entryAt(membersPrefix("k")), prefixEnd(entryAt(membersPrefix("k"))), 10);
+  damage(storage, rows.at(-1)!.key);
+  t.is(pusher.confirmedBy("b"), pusher.position);
+  const deletion = { type: "write", ticket: 1, operations: [{ key: "k", write: undefined }], copies: 1 } as const;
+  atOnce(applyWrite({ store, pusher } as Copy, deletion, undefined, at(0)));
+  t.deepEqual([store.read("k").length, pusher.confirmedBy("b")], [0, -1]);
 });
 
 test("after a gap a peer confirms nothing until it returns the receipt for that gap", async (t) => {
