@@ -2,13 +2,13 @@
 import test from "ava";
 import { CommandNodes } from "../../core/collections/command-nodes.ts";
 import { compared } from "../../support/explained.ts";
-import { holds } from "../../support/property.ts";
+import { holds, perRuns } from "../../support/property.ts";
 import { EXPIRY_LAWS } from "./laws.ts";
 
 for (const { title, property, numRuns, reached } of EXPIRY_LAWS)
   test.serial(title, async (t) => {
     await holds(t, property, { numRuns });
-    for (const count of Object.values(reached)) t.true(...compared(count, ">", 0));
+    for (const count of Object.values(reached)) t.true(...compared(count, ">=", Math.floor(perRuns(1))));
   });
 
 /** The key has expired at node 0, and node 1 has extended it in time. */
