@@ -53,6 +53,8 @@ export interface CommandContext {
   readonly database: number;
   readonly client: Requester;
   readonly onBulkDeletion?: ((deletion: BulkDeletion) => void) | undefined;
+  /** For WAIT: is told the keys that a command writes without naming them. */
+  readonly onUnnamedWrite?: (key: string) => void;
   readonly valueBytesMax: number;
   /** Whether other nodes may accept writes of this node's keys at the same time. */
   readonly hasRivalWriters: () => boolean;

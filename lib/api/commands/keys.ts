@@ -233,10 +233,11 @@ function flushCommand(name: "FLUSHDB" | "FLUSHALL", what: string): Command {
   };
 }
 
-async function deleteAll({ keyspace, client }: CommandContext, prefix: string, bulk: BulkWrite): Promise<void> {
+async function deleteAll({ keyspace, client, onUnnamedWrite }: CommandContext, prefix: string, bulk: BulkWrite): Promise<void> {
   for (const nextPage = keyspace.pager({ prefix, ...PAGE }); ;) {
     const { entries, cursor } = await nextPage();
     const deletes = entries.map(({ key }) => ({ kind: "delete", key }) as const);
+    for (const { key } of deletes) onUnnamedWrite?.(key);
     if (deletes.length > 0) await bulk.add(deletes.length, 1, () => keyspace.write(deletes, { isLoose: true, client }));
     if (cursor === undefined) return;
   }

@@ -41,8 +41,8 @@ function waitFor(session: Session, nodes: Buffer, ms: Buffer, onDisk = false): n
   return session.waitFor(peers, timeoutMs, onDisk);
 }
 
-/** Stands for the keys of a command that names none, such as FLUSHDB. They are all at the primary. */
-const ANY_KEY = Buffer.from("*");
+/** Stands for the keys of a command that names none, such as a script. They are all at the primary. */
+const ANY_KEY = "*";
 
 /** Remembers when a connection began to write, and where. The first write after a WAIT begins anew. */
 export class WriteTracker {
@@ -53,7 +53,8 @@ export class WriteTracker {
   readonly #remote = new Map<Source, Buffer>();
 
   /** Call before the write. */
-  note({ replication, keyspace }: CommandContext, command: Command, args: readonly Buffer[]): void {
+  note(store: CommandContext, command: Command, args: readonly Buffer[]): void {
+    const { replication, keyspace } = store;
     if (this.#hasWaited) {
       this.#hasWaited = false;
       this.#sinceMs = replication?.now() ?? 0;
@@ -62,11 +63,15 @@ export class WriteTracker {
     }
     if (keyspace.storesAll) return;
     const keys = keysOf(command, args);
-    for (const key of keys.length === 0 && keyspace.isOneServer ? [ANY_KEY] : keys) {
-      const source = keyspace.sources.of(key.toString("utf8"));
-      if (source === keyspace.sources.local) this.#hasLocal = true;
-      else if (!this.#remote.has(source)) this.#remote.set(source, Buffer.from(key));
-    }
+    if (keys.length === 0 && keyspace.isOneServer) this.noteKey(store, ANY_KEY);
+    for (const key of keys) this.noteKey(store, key.toString("utf8"));
+  }
+
+  /** Adds a key to the write that `note` has begun. */
+  noteKey({ keyspace: { sources } }: Pick<CommandContext, "keyspace">, key: string): void {
+    const source = sources.of(key);
+    if (source === sources.local) this.#hasLocal = true;
+    else if (!this.#remote.has(source)) this.#remote.set(source, Buffer.from(key));
   }
 
   /** Keys that are stored in different places have different holders, so the smallest count is the result. */

@@ -27,6 +27,20 @@ test.serial("a write whose answer is lost is applied once and reported as unknow
   t.is((await send(node.url, "GET", `/v1/kv/${key}`)).text, "2");
 });
 
+test.serial("WAIT after FLUSHDB or FLUSHALL counts the copies of the deletions at other holders", async (t) => {
+  const nodes = await startRing(t, 3, () => PATIENT);
+  const [node, key] = [nodes[0]!, tagAwayFrom(nodes[0]!)];
+  const redis = await connectLines(t, node.port);
+  const run = (text: string): Promise<string[]> => Promise.all(text.split("; ").map(redis));
+  await run(`SET ${key} 1; SELECT 3; SET ${key} 1; WAIT 1 0`);
+  t.deepEqual(await run("FLUSHDB; WAIT 1 0; WAIT 2 50"), ["+OK", ":1", ":1"]);
+
+  const [, second] = await serversOf(nodes, key);
+  await second!.stop();
+  await until("it counts as down", () => node.kv.status().peers.some(({ status }) => status === "dead"), [node]);
+  t.deepEqual(await run("FLUSHALL; WAIT 1 50"), ["+OK", ":0"]);
+});
+
 test.serial("one holder is enough; with none, the answer is a 503 that names them, and other keys go on", async (t) => {
   const nodes = await startRing(t, 3, () => PATIENT);
   const [node, key] = [nodes[0]!, tagAwayFrom(nodes[0]!)];
