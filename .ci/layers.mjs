@@ -71,6 +71,7 @@ const layers = {
       "lib/net/auth/proxy-reason.ts",
       "lib/core/bounded-map.ts",
       "lib/core/data/binary-keys.ts",
+      "lib/core/durations.ts",
       "lib/core/json/json.ts",
       "lib/core/json/json-slices.ts",
       "lib/core/json/text.ts",

@@ -7,6 +7,7 @@
 import { ClientError } from "../client/sdk/error.ts";
 import { exchange, openStream, type Fetch, type Reply as NodeReply, type Transport, type Stream } from "../client/sdk/node-request.ts";
 import { onAbort } from "../client/sdk/signals.ts";
+import { TIMER_MS_MAX } from "../core/durations.ts";
 
 export interface ApiRequest {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
@@ -44,8 +45,8 @@ const TIMEOUT_MS = 12_000;
 
 const SUCCESSES = [200, 201, 202, 204, 300];
 
-/** The longest possible timer: a stream may be silent for any time. */
-const NO_IDLE_TIMEOUT_MS = 2 ** 31 - 1;
+/** A stream may be silent for any time. */
+const NO_IDLE_TIMEOUT_MS = TIMER_MS_MAX;
 
 /** A proxy in front of the page may need its cookies. */
 const fetchWithCookies: Fetch = (input, init) => fetch(input, { ...init, credentials: "same-origin" });

@@ -2,6 +2,7 @@
  * Expiry of agreed keys. Each key with a TTL has its own etcd lease, rounded up to whole seconds, and the node that wrote the key revokes
  * the lease by a monotonic timer. If that node dies, etcd ends the lease. A key may therefore end late, but never early.
  */
+import { TIMER_MS_MAX } from "../../core/durations.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Link } from "./link.ts";
 import type { Expiry, StoredRecord } from "./record.ts";
@@ -13,7 +14,6 @@ export interface Lease {
 
 /** Bounds the memory for timers and for known deadlines. Beyond it, etcd ends the leases and reports their time. */
 const LEASES_MAX = 100_000;
-const TIMER_MS_MAX = 2 ** 31 - 2;
 const RETRY_MS = 250;
 const RETRIES_MAX = 40;
 const LOOKUPS_AT_ONCE = 32;

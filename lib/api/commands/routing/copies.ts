@@ -1,8 +1,6 @@
 /** Waits until other nodes hold the writes that this node has accepted, for its own clients or for a node that has forwarded them. */
+import { TIMER_MS_MAX } from "../../../core/durations.ts";
 import { ONE_KEY, parseInteger, type Command, type CommandContext } from "../command.ts";
-
-/** The longest delay of a timer. */
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
 /** A forwarded request is late by its time on the network. Covering more writes than the client's is always safe. */
 const NETWORK_MS = 1_000;
@@ -31,7 +29,7 @@ export function awaitCopies(
     const stop = replication.onProgress(() => {
       if (count() >= peers) finish();
     });
-    const timer = timeoutMs === 0 ? undefined : setTimeout(finish, Math.min(timeoutMs, TIMEOUT_MS_MAX));
+    const timer = timeoutMs === 0 ? undefined : setTimeout(finish, Math.min(timeoutMs, TIMER_MS_MAX));
     signal?.addEventListener("abort", finish);
   });
 }
