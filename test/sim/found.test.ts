@@ -386,3 +386,9 @@ for (const seed of [1_799_119_056_810, 1_799_119_056_984])
 longTest("a touched value may return if the folder of the node that ended it is replaced by another node's", async (t) => {
   t.is((await simulate(generatePlan(1_799_146_515_691))).failure, undefined);
 });
+
+longTest("a primary whose disk is full applies its clients' writes in order", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(2_028_140_232, { primary: "voters" }), { transcript: true });
+  t.is(failure, undefined);
+  t.true(...someOf(transcript, (line) => line.includes("the disk of n5 has no space")));
+});

@@ -74,6 +74,10 @@ class RingObserver implements Observer {
     this.#submitted.push(...submitted);
   }
 
+  skip(count: number): void {
+    this.#submitted.splice(0, count);
+  }
+
   expectRotation(incarnation: Incarnation): void {
     this.#retiredIncarnation = incarnation;
   }

@@ -51,6 +51,28 @@ test("a write that does not fit is rejected and changes nothing; after a deletio
   await t.throwsAsync(late, { code: "disk-full" }, "a stopping node does not report the write as stored");
 });
 
+test("later writes do not overtake one that waits for space", async (t) => {
+  for (const later of [undefined, Buffer.from("1")]) {
+    const storage = createSmallDisk(5_000);
+    const { kv } = await createDrivenNode("a", { storage });
+    await kv.write([{ key: "old", value: VALUE }]);
+    storage.freeBytes = 700;
+    await kv.write([{ key: "old", value: undefined }]);
+    await Promise.all([kv.write([{ key: "k", value: VALUE }]), kv.write([{ key: "k", value: later }])]);
+    t.deepEqual(kv.get("k")?.value, later);
+  }
+});
+
+test("writes that do not fit share one wait", async (t) => {
+  const storage = createSmallDisk(0);
+  let waits = 0;
+  const write: Storage["write"] = (batch) => ((waits += Number(batch.length === 0)), storage.write(batch));
+  const { kv } = await createDrivenNode("a", { storage: { ...storage, write } });
+  const writes = Array.from({ length: 100 }, (_, at) => kv.write([{ key: `k${at}`, value: VALUE }]));
+  await Promise.all(writes.map((one) => t.throwsAsync(one, { code: "disk-full" })));
+  t.is(waits, 1);
+});
+
 test("a peer's deletions are always accepted, and its values once there is free space", async (t) => {
   const [clock, network, names] = [createClock(), createMemoryNetwork(), ["a", "b"]];
   const storage = createSmallDisk(1_000_000);
