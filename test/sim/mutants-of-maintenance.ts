@@ -104,6 +104,13 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
     test: ["core/store/guards", "the answer to a read overtook"],
   },
   {
+    name: "a deletion overtakes a write that waits for disk space",
+    file: "lib/cluster/node/space-check.ts",
+    find: "if (!this.isWaiting) {",
+    replace: "if (!this.isWaiting || addedBytes(input.operations) === 0) {",
+    test: ["cluster/node/disk-full", "do not overtake"],
+  },
+  {
     name: "the point of the empty cluster ends the wait of a voter that restarts",
     primary: "voters",
     file: "lib/cluster/maintenance/full-share.ts",
