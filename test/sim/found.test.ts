@@ -392,3 +392,10 @@ longTest("a primary whose disk is full applies its clients' writes in order", as
   t.is(failure, undefined);
   t.true(...someOf(transcript, (line) => line.includes("the disk of n5 has no space")));
 });
+
+longTest("a lock may end early if its primary fails before the followers have heard of its step back to the clocks", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(2_029_210_223, { primary: "voters" }), { transcript: true });
+  t.is(failure, undefined);
+  const aheadMs = transcript.flatMap((line) => /granted, at a time that is (\d+) ms ahead/.exec(line)?.[1] ?? []).map(Number);
+  t.regex(aheadMs.map((ms) => (ms > 60_000 ? "ahead" : "right")).join(), /ahead,right,ahead/, "the seed still plays this situation");
+});

@@ -134,6 +134,8 @@ interface Grant {
   /** The time of the node that has granted it, minus the true time. */
   readonly errorMs: number;
   readonly isGuessed: boolean;
+  /** The primary's time has stepped back since the grant before, and some node has not heard of that yet. */
+  readonly isAfterLoneStep?: boolean;
 }
 
 /** One lock is never released, and clients keep asking for it. Another one has a new owner at each turn. */
@@ -146,7 +148,9 @@ function playLocks(world: World, machines: readonly Machine[]): void {
   const onGranted = (grant: Grant): void => {
     world.log(() => `the lock is granted, at a time that is ${grant.errorMs} ms ahead`);
     if (held !== undefined) checkLock(world, machines, held, grant);
-    held = grant;
+    const hasOldTime = (machine: Machine): boolean => machine.isRunning && errorOf(world, machine) - grant.errorMs > ERROR_MS;
+    const isAfterLoneStep = held !== undefined && held.errorMs - grant.errorMs > ERROR_MS && machines.some(hasOldTime);
+    held = { ...grant, isAfterLoneStep };
   };
   const onFenced = (grant: Grant): void => {
     const mustRise = machines.length === 1 || plan.primary?.voters !== undefined;
@@ -215,6 +219,8 @@ function excuseOfStep({ plan }: World, machines: readonly Machine[], first: Gran
   const offsetsMs = machines.map(({ clock }) => clock.offsetMs).filter((offsetMs) => offsetMs !== -EPOCH_MS);
   const backersOf = ({ errorMs }: Grant): number => offsetsMs.filter((offsetMs) => Math.abs(offsetMs - errorMs) <= NEAR_MS).length;
   if (backersOf(second) === offsetsMs.length && backersOf(first) < offsetsMs.length) return "clocks-agree";
+  // Followers take the time from pongs. If the primary fails before the next one, its successor goes on with the old time.
+  if (first.isAfterLoneStep === true && backersOf(first) === offsetsMs.length) return "clocks-agree";
   const isUnsettled = [...plan.faults.flatMap(meetingsOf), plan.endMs - ENDING_MS + 5_000].some(isRecent);
   // A long leap outlasts the peers' reports, as a long split does. The first peer to answer is then the only one in reach.
   const meetsAgain = plan.faults.some((fault) => fault.kind === "leap" && fault.byMs > REPORT_VALID_MS && isRecent(fault.atMs));
