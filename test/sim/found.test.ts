@@ -399,3 +399,7 @@ longTest("a lock may end early if its primary fails before the followers have he
   const aheadMs = transcript.flatMap((line) => /granted, at a time that is (\d+) ms ahead/.exec(line)?.[1] ?? []).map(Number);
   t.regex(aheadMs.map((ms) => (ms > 60_000 ? "ahead" : "right")).join(), /ahead,right,ahead/, "the seed still plays this situation");
 });
+
+longTest("reports from before a leap of hours confirm no time", async (t) => {
+  t.is((await simulate(generatePlan(2_029_310_083, { primary: "voters" }))).failure, undefined);
+});

@@ -17,6 +17,13 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     test: ["core/time/cluster-time", "a slow reply confirms"],
   },
   {
+    name: "a report from before a long sleep still votes",
+    file: "lib/core/time/cluster-time.ts",
+    find: "this.#peers.forgetOld(monotonicMs);",
+    replace: "",
+    test: ["core/time/cluster-time", "before a long sleep"],
+  },
+  {
     name: "values expire by the local clock instead of the cluster time",
     file: "lib/core/time/cluster-time.ts",
     find: "wallMs: this.#time.read(monotonicMs)",
