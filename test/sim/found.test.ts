@@ -403,3 +403,7 @@ longTest("a lock may end early if its primary fails before the followers have he
 longTest("reports from before a leap of hours confirm no time", async (t) => {
   t.is((await simulate(generatePlan(2_029_310_083, { primary: "voters" }))).failure, undefined);
 });
+
+longTest("reports from before a leap of minutes confirm no time that is over a minute from the clocks", async (t) => {
+  t.is((await simulate(generatePlan(2_029_410_283, { primary: "voters" }))).failure, undefined);
+});
