@@ -69,8 +69,16 @@ test("puts, deletions and expiries under the prefix are sent with value and toke
 
 test("writes on other nodes are sent too", async (t) => {
   const nodes = await startCluster(t, 2);
-  await until("both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
-  const watching = await watch(t, nodes[1]!.url);
+  // If a repair brings the cluster's first write, an empty node takes it for its first copy, and tells its watchers of an outage.
+  await nodes[0]!.kv.write([put("first", "1")]);
+  const isFilled = async (): Promise<boolean> => {
+    const { kv, url } = nodes[1]!;
+    if (kv.get("first") === undefined || kv.status().peers[0]?.inSync !== true) return false;
+    return (await send(url, "GET", "/readyz")).status === 200;
+  };
+  await until("the second node has its first copy", isFilled, nodes);
+  nodes[1]!.tick();
+  const watching = await watch(t, nodes[1]!.url, "?prefix=k");
   await nodes[0]!.kv.write([put("k", "1")]);
   await until("the event arrives", () => watching.events.length > 0, nodes);
   t.deepEqual(shown(watching), ["put k"]);
