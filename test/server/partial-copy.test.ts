@@ -24,6 +24,7 @@ import { freePort } from "../support/ports.ts";
 import { RING } from "../support/rings.ts";
 import { damage } from "../support/stores.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { PRIMARY } from "./primary/support.ts";
 
 async function startSource(t: ExecutionContext, options: Partial<ServeOptions> = {}): Promise<TestNode> {
   const source = await startTestNode(t, options);
@@ -152,22 +153,26 @@ test("a new node whose cluster has never answered calls no key missing, until on
 });
 
 for (const [mode, options, cause, word] of [
-  ["a primary", { primary: true, failoverMs: 300 }, /has never answered; check --join/, "CLUSTERDOWN"],
+  // The refusal comes after the failover time, which therefore keeps its default.
+  ["a primary", { primary: true }, /has never answered; check --join/, "CLUSTERDOWN"],
   ["a ring", RING, /no layout table yet/, "UNAVAILABLE"],
 ] as const)
   longTest(`with ${mode}, a new node whose cluster has never answered calls no key missing`, async (t) => {
     const port = await freePort();
     const node = await startTimedNode(t, { ...options, join: [`http://localhost:${port}`] });
-    const [missing, lock] = await Promise.all([send(node.url, "GET", "/v1/kv/lock"), node.command("SET lock me NX").catch(String)]);
-    t.is(missing.status, 503);
+    const ask = () => Promise.all([send(node.url, "GET", "/v1/kv/lock"), node.command("SET lock me NX").catch(String)]);
+    // An early request also waits for the first round, so it may reach the listener's deadline, which names no cause.
+    const isPastFirstRound = async () => !(await send(node.url, "GET", "/readyz")).text.includes("first round");
+    const [[early, earlyLock], [missing, lock]] = await Promise.all([ask(), until("the first round is over", isPastFirstRound).then(ask)]);
+    t.deepEqual([early.status, missing.status], [503, 503]);
     t.regex(missing.json.detail, cause);
-    t.regex(lock, new RegExp(`\\b${word} `));
+    for (const reply of [earlyLock, lock]) t.regex(reply, new RegExp(`\\b${word} `));
     t.is((await send(node.url, "GET", "/readyz")).status, 503);
     const first = await startTimedNode(t, { ...options, port });
     await until("an answer", async () => (await send(node.url, "GET", "/v1/kv/lock")).status === 404, [node, first]);
   });
 
-for (const [mode, options] of Object.entries({ "a node": {}, "a node with a primary": { primary: true, failoverMs: 300 } }))
+for (const [mode, options] of Object.entries({ "a node": {}, "a node with a primary": PRIMARY }))
   test(`${mode} that joins itself begins the cluster`, async (t) => {
     const port = await freePort();
     const node = await startTimedNode(t, { ...options, port, join: [`http://127.0.0.1:${port}`, `http://localhost:${await freePort()}`] });

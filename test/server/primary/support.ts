@@ -8,7 +8,7 @@ import { freePorts } from "../../support/ports.ts";
 import { openProxy } from "../../support/proxy.ts";
 import { temporaryFolder, type Teardown } from "../../support/teardown.ts";
 
-/** No node takes over, or goes on alone, because the machine is busy. */
+/** No node takes over, goes on alone or closes its connections because the machine is busy. */
 const PATIENT = { failoverMs: 30_000, timeoutMs: 60_000 } as const;
 
 export const PRIMARY = { primary: true, ...PATIENT } as const;
