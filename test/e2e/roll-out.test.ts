@@ -116,8 +116,11 @@ test.serial("a shop names a proxy that buffers its slow uploads, until that is t
   await shows(members, hub, /shop1 .* in sync/);
   link.open({ kilobits: 200 });
   await put(spoke, "large", randomBytes(MIB));
+  // The upload takes 42 s, or twice that if the hub, which cannot see it, asks for a second copy. Polling doctor would share the link too.
+  const warnings = () => spoke.lines.filter((line) => line.includes("proxy_request_buffering"));
+  await waitFor("the warning", () => warnings().length > 0, { nodes: [spoke], withinMs: 300_000 });
   await shows(doctor, spoke, /A proxy in front of \S+ has held a request .* proxy_request_buffering off/);
-  t.is(spoke.lines.filter((line) => line.includes("proxy_request_buffering")).length, 1);
+  t.is(warnings().length, 1);
   await shows(doctor, hub, /A proxy refuses large requests from shop1/);
   t.notRegex((await run(doctor, hub)).stdout, /next pings/);
   link.open({});
