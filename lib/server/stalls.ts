@@ -1,5 +1,5 @@
 /** Notices when this process has not run for a while, so that its clients may have turned to another node (net/listener/old-requests.ts). */
-import type { Replica } from "../cluster/replica/replica.ts";
+import type { Peer, Replica } from "../cluster/replica/replica.ts";
 import type { Log } from "../core/ports.ts";
 import type { OldRequests } from "../net/listener/old-requests.ts";
 import type { NodePart } from "./parts.ts";
@@ -14,11 +14,17 @@ const CHECK_EVERY_MS = 50;
 
 /** For the default mode and rings. */
 export function reportStalls({ membership }: Replica, oldRequests: OldRequests, log: Log): NodePart {
-  // The clients of a single node, a hub or a spoke have no other node to turn to.
-  const hasStandIn = (): boolean => membership.peers().some(({ isHub, isSpoke }) => isHub === false && !isSpoke);
   return watchPauses(oldRequests, log, (pausedMs) => {
-    if (pausedMs >= STALL_MS_WITHOUT_PRIMARY && hasStandIn()) oldRequests.noteStall();
+    if (pausedMs >= STALL_MS_WITHOUT_PRIMARY && membership.peers().some(isStandIn)) oldRequests.noteStall();
   });
+}
+
+/**
+ * The clients of a single node, a hub or a spoke have no other node to turn to. Only a peer's ping shows whether it is a hub, and that may
+ * come a whole interval after its first answer. Until then it counts, because a late write does more harm than a refused one.
+ */
+function isStandIn({ instance, isHub, isSpoke }: Peer): boolean {
+  return !isSpoke && (isHub === undefined ? instance !== "" : !isHub);
 }
 
 export function watchPauses(oldRequests: OldRequests, log: Log, onPause: (pausedMs: number) => void): { readonly stop: () => void } {

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { grpcClient } from "../../api/grpc/support.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
-import { primaryOf, startProcessCluster } from "../../support/process-clusters.ts";
+import { allUp, createProcessCluster, primaryOf, startProcessCluster } from "../../support/process-clusters.ts";
 import type { NodeProcess } from "../../support/processes.ts";
 import { startStar } from "../../support/star.ts";
 import { waitFor } from "../../support/wait.ts";
@@ -141,6 +141,21 @@ for (const [mode, flags] of Object.entries({ "the default mode": [], "a ring": [
     await waitFor("the writes of the clients that stay", async () => (await patient.applied()).length === WITHOUT_LOCKS.length);
   });
 }
+
+test("a node refuses such writes as soon as a peer has answered, before that peer's next ping", async (t) => {
+  const { nodes } = await createProcessCluster(t, { count: 2, pingfreq: 600, timeout: 1_200 });
+  for (const node of nodes) await node.start();
+  await allUp(nodes);
+  const clients = await clientsOf(
+    t,
+    nodes[0]!,
+    "early",
+    WITHOUT_LOCKS.filter((kind) => !kind.startsWith("delete")),
+  );
+  await whilePaused(nodes[0]!, 1_100, () => clients.send("end"));
+  await clients.closed();
+  t.deepEqual(await clients.applied(), []);
+});
 
 for (const flag of ["--copies=1", "--primary"]) {
   test(`with ${flag}, a job whose worker has left during a pause is not lost`, async (t) => {
