@@ -215,7 +215,9 @@ const CLUSTERS: Readonly<Record<ClusterKind, (t: ExecutionContext) => Promise<re
 /** A ring runs a script where its declared keys are, and the random scripts declare none. */
 function withOneTag(send: Send): Send {
   return (...words) => {
-    const tagged = words.map((word) => ([...KEYS, "p", "q"].includes(word) ? `{tag}${word}` : word));
+    // The pattern of `SORT … GET *` names keys too.
+    const namesKeys = (word: string, at: number) => [...KEYS, "p", "q"].includes(word) || (word === "*" && words[at - 1] === "GET");
+    const tagged = words.map((word, at) => (namesKeys(word, at) ? `{tag}${word}` : word));
     return send(...(words[0] === "EVAL" && words[2] === "0" ? tagged.toSpliced(2, 1, "1", "{tag}") : tagged));
   };
 }
