@@ -7,7 +7,7 @@ import type { Connection } from "../../lib/client/sdk/connect.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { PATIENT, tagAwayFrom } from "../server/forwarding/support.ts";
 import { send } from "../support/http.ts";
-import { startProxiedCluster, startTestNode, until, type OptionsOf, type TestNode } from "../support/nodes.ts";
+import { haveSameData, startProxiedCluster, startTestNode, until, type OptionsOf, type TestNode } from "../support/nodes.ts";
 import { connect } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
 import { openProxy } from "../support/proxy.ts";
@@ -18,7 +18,7 @@ const RULES = (["fields", "union", "max"] as const).map((policy) => ({ prefix: `
 async function startSites(t: ExecutionContext, optionsOf: OptionsOf = () => ({ merge: RULES })) {
   const nodes = await startProxiedCluster(t, 2, (port) => openProxy(t, port), optionsOf);
   const [a, b] = nodes.map((node): Site => ({ ...node, store: connect(node.url) })) as [Site, Site];
-  const meet = () => until("the sites agree", () => a.kv.hash() === b.kv.hash() && nodes.every(isLinked), nodes);
+  const meet = () => until("the sites agree", () => nodes.every(isLinked) && haveSameData(nodes), nodes);
   const apart = async (work: () => Promise<unknown>): Promise<void> => {
     await meet();
     for (const { proxy } of nodes) proxy.begin({ kind: "refuse" });

@@ -1,6 +1,7 @@
 /** Nodes in the test's process, on free ports, with a captured log. They keep their data in memory unless a folder is given. */
 import type { Log } from "../../lib/core/ports.ts";
 import { startNode, type RunningNode, type ServeOptions } from "../../lib/server/serve.ts";
+import { send } from "./http.ts";
 import { freePort, freePorts } from "./ports.ts";
 import type { Teardown } from "./teardown.ts";
 import { waitFor } from "./wait.ts";
@@ -77,6 +78,15 @@ export async function startProxiedCluster<Proxy extends { readonly url: string }
   const start = (port: number, at: number) =>
     startTestNode(t, { name: `node${at + 1}`, port, address: peers[at]!, peers, ...optionsOf(at) });
   return (await Promise.all(ports.map(start))).map((node, at) => ({ ...node, proxy: proxies[at]! }));
+}
+
+/**
+ * Whether the nodes hold the same data and know it, so that each can work alone in a split. Equal hashes are not enough: a new node that
+ * has not yet confirmed its first copy refuses a collection, which might lack members.
+ */
+export async function haveSameData(nodes: readonly TestNode[]): Promise<boolean> {
+  const states = await Promise.all(nodes.map(async ({ url }) => (await send(url, "GET", "/status")).json));
+  return new Set(nodes.map(({ kv }) => kv.hash())).size === 1 && states.every(({ firstCopy }) => firstCopy !== "copying");
 }
 
 /** Ticks the nodes until the condition is truthy. If it gives up, its error shows the logs of all nodes of the test. */

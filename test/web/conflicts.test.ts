@@ -5,7 +5,7 @@ import type { ServeOptions } from "../../lib/server/serve.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { openPage } from "../support/browser.ts";
 import { send } from "../support/http.ts";
-import { startProxiedCluster, until, type TestNode } from "../support/nodes.ts";
+import { haveSameData, startProxiedCluster, until, type TestNode } from "../support/nodes.ts";
 import { openProxy } from "../support/proxy.ts";
 import { change, untilListed } from "./open-keys.ts";
 import { button, keyRow } from "./open-stage.ts";
@@ -27,7 +27,7 @@ async function afterSplit(t: ExecutionContext, before: Work, work: readonly [Wor
       else await step(nodes[at]!);
     }
   };
-  const agree = () => until("the sites agree", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash(), nodes);
+  const agree = () => until("the sites agree", () => haveSameData(nodes), nodes);
   await run(before, 0);
   await agree();
   for (const { proxy } of nodes) proxy.begin({ kind: "refuse" });

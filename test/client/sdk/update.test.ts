@@ -4,7 +4,7 @@ import type { ClientError, Connection, Fetch } from "../../../lib/client/sdk/con
 import { PATIENT, tagAwayFrom } from "../../server/forwarding/support.ts";
 import { startSteadyVoters, startWithPrimary } from "../../server/primary/support.ts";
 import { longTest } from "../../support/long.ts";
-import { startProxiedCluster, startTestNode, until } from "../../support/nodes.ts";
+import { haveSameData, startProxiedCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { openProxy } from "../../support/proxy.ts";
 import { startRing } from "../../support/rings.ts";
@@ -180,7 +180,7 @@ async function inSplit(
     () => ({}),
   );
   const stores = nodes.map(({ url }) => connect(url));
-  const agree = async () => (await stores[0]!.status()).hash === (await stores[1]!.status()).hash;
+  const agree = () => haveSameData(nodes);
   for (const line of create) await nodes[0]!.command(line);
   await until("both nodes have the keys", agree, nodes);
   for (const { proxy } of nodes) proxy.begin({ kind: "refuse" });
