@@ -121,7 +121,8 @@ async function runGateSteps() {
 }
 
 async function runFullSteps() {
-  await step("planted bugs", ["dist/scripts/test/sim/mutants.js"]);
+  // Beside the other tests, all planted bugs together would pass the limit of a step.
+  for (const shard of ["1/3", "2/3", "3/3"]) await step(`planted bugs ${shard}`, ["dist/scripts/test/sim/mutants.js", `--shard=${shard}`]);
   // From 400 seeds on, the simulator also fails if any event of lib/sim/coverage.ts never happened.
   await simulate(1, { "": 500, "--ring": 40, "--zones": 20, "--primary": 60, "--voters": 40 });
   await simulate(Number(env.SEED), { "": 100, "--ring": 10, "--zones": 10, "--primary": 20, "--voters": 10 });

@@ -4,11 +4,12 @@
  *
  * Most bugs share one copy and one process, and are switched on one at a time (mutant-switches.ts). With `--apart` each bug gets its own,
  * which takes three times as long and must give the same result. `--reseed` searches longer, and saves the seeds that have moved.
- * Other arguments select bugs by a part of their name.
+ * `--shard=2/3` takes every third bug, from the second on. Other arguments select bugs by a part of their name.
  */
 import { fork, spawnSync, type ChildProcess } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
+import { parseArgs } from "node:util";
 import { build, type Plugin } from "esbuild";
 import { ROOT } from "../support/launch.ts";
 import type { Trial, TrialResult } from "./mutant-child.ts";
@@ -43,21 +44,23 @@ interface Copy {
   close(): void;
 }
 
-const only = process.argv
-  .slice(2)
-  .filter((word) => word !== "--apart" && word !== "--reseed")
-  .join(" ");
-const chosen = MUTANTS.filter(({ name }) => name.includes(only));
+const { values: flags, positionals } = parseArgs({
+  options: { apart: { type: "boolean" }, reseed: { type: "boolean" }, shard: { type: "string", default: "1/1" } },
+  allowPositionals: true,
+});
+const only = positionals.join(" ");
+const [shard = 1, shards = 1] = flags.shard.split("/").map(Number);
+const chosen = MUTANTS.filter(({ name }, at) => name.includes(only) && at % shards === shard - 1);
 if (chosen.length === 0) {
-  console.error(`no planted bug has "${only}" in its name`);
+  console.error(`no planted bug of shard ${flags.shard} has "${only}" in its name`);
   process.exit(2);
 }
-const reseeds = process.argv.includes("--reseed");
+const reseeds = flags.reseed === true;
 const startedMs = performance.now();
 const rows: Row[] = [];
 /** Results of the unchanged program, cached by seed and faults. Many bugs are caught by the same few seeds. */
 const unchanged = new Map<string, string | undefined>();
-const isApart = process.argv.includes("--apart");
+const isApart = flags.apart === true;
 const isolated = new Set(chosen.filter((mutant) => isApart || mutant.test !== undefined || definitionError(mutant) !== undefined));
 mkdirSync(COPIES, { recursive: true });
 const folder = mkdtempSync(join(COPIES, "mutants-"));
