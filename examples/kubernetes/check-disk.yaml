@@ -11,7 +11,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: check
-      image: registry.example.org/concord:0.14.0
+      image: registry.example.org/concord:0.15.0
       command: [test, -e, /data/concord-may-delete]
       securityContext:
         allowPrivilegeEscalation: false

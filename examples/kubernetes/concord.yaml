@@ -69,7 +69,7 @@ spec:
             matchLabels: { app: concord }
       containers:
         - name: concord
-          image: registry.example.org/concord:0.14.0
+          image: registry.example.org/concord:0.15.0
           args: [serve]
           env:
             - name: CONCORD_ID
