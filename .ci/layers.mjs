@@ -64,7 +64,7 @@ const layers = {
   "api/commands": { from: ["core", "lib/runtime/install-command.ts", ...PACING], node: true },
   "api/redis": { from: ["core", "api/commands", "lib/net/auth/loopback.ts", ...PACING], typesFrom: ["net/listener"], node: true },
   "api/grpc": { from: ["core", "api/http", "api/commands", "net/http", "net/listener", ...PACING], node: true },
-  // Also runs in browsers, except for client.ts and its imports (test/client/sdk/graph.test.ts).
+  // Also runs in browsers, except for client.ts and its imports (test/client/sdk/gate/graph.test.ts).
   "client/sdk": {
     from: [
       "lib/net/auth/tls-reason.ts",

@@ -2,7 +2,7 @@
  * `npm test` runs the quick tier, and `npm run test:full` (--full) both tiers: test/README.md. Both end with "N passed, N failed", where
  * each ava test counts as one, and so does each other step.
  * `npm test -- PATH... [--FLAG...]` runs the test files of either tier whose path starts with a PATH, and passes the flags to ava.
- * `npm test -- --gate PATH...` adds what `npm test` leaves to the gate: the files of heavy.txt, the linter and more seeds.
+ * `npm test -- --gate PATH...` adds what `npm test` leaves to the gate: the files in gate/ folders, the linter and more seeds.
  * `npm run test:full -- --failed` runs the parts that have failed or not run since the last whole run began.
  * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails. Without it, only each step and file has a limit.
  */
@@ -15,7 +15,7 @@ import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { bundleTests, importsOf } from "./bundle.mjs";
 import { beginWholeRun, hasBegun, hasPassed, noteResult, secondsOf } from "./parts.mjs";
-import { ALONE, describe, grouped, LONGEST } from "./tiers.mjs";
+import { describe, grouped } from "./tiers.mjs";
 
 /** Tests mostly wait for their nodes. The upper limit leaves each test process a block of ports (test/support/ports.ts). */
 const CLUSTERS_MAX = Math.min(2 * availableParallelism(), 6);
@@ -68,8 +68,9 @@ const due = [...namedParts(), ...(isWhole || isGate ? tierParts() : [])].filter(
 const bundles = await bundleTests(due.map(({ tests }) => tests.map(({ file }) => file)));
 const parts = await withoutMissingTools(due.map((part, at) => ({ ...part, bundle: bundles[at] })));
 if (isQuiet) setInterval(showProgress, PROGRESS_EVERY_MS).unref();
-for (const part of parts) if (ALONE.test(part.name)) await runAva(part);
-await Promise.all([runParts(parts.filter(({ name }) => !ALONE.test(name))), runSteps()]);
+const isAlone = ({ tests }) => tests[0].tier === "alone";
+for (const part of parts.filter(isAlone)) await runAva(part);
+await Promise.all([runParts(parts.filter((part) => !isAlone(part))), runSteps()]);
 
 console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
@@ -98,9 +99,13 @@ function namedParts() {
 }
 
 function tierParts() {
-  const chosen = described.filter(({ isQuick, isHeavy }) => isFull || (isQuick && isHeavy === isGate));
+  const chosen = described.filter(({ tier }) => isFull || tier === (isGate ? "gate" : "quick"));
   const groups = grouped(chosen, isFull ? 10 : 4);
-  return groups.map((tests, at) => ({ name: tests.length > 1 ? `group ${at + 1}` : tests[0].file, tests, more: isFull ? {} : QUICK }));
+  return groups.map((tests, at) => ({
+    name: tests.length > 1 ? `group ${at + 1}` : tests[0].file,
+    tests,
+    more: isFull || !tests[0].isLight ? {} : QUICK,
+  }));
 }
 
 async function runSteps() {
@@ -154,7 +159,7 @@ function failed(name, output) {
 }
 
 async function runParts(all) {
-  const expectedSeconds = ({ name, tests }) => secondsOf(name) ?? (tests.length > 1 ? 600 : LONGEST.test(name) ? 300 : 30);
+  const expectedSeconds = ({ name, tests }) => secondsOf(name) ?? (tests.length > 1 ? 600 : 30);
   const queue = all.toSorted((a, b) => expectedSeconds(b) - expectedSeconds(a) || b.name.localeCompare(a.name));
   const work = async () => {
     while (queue.length > 0) await runAva(queue.shift());
@@ -187,7 +192,7 @@ async function withoutMissingTools(all) {
 /** Adds the results to the total. */
 async function runAva({ name, tests, bundle, more }) {
   // A long file stops at its first failure, because each further one could cost another timeout.
-  const flags = tests[0].isQuick ? [] : ["--fail-fast"];
+  const flags = tests[0].isLight ? [] : ["--fail-fast"];
   const ava = ["node_modules/ava/entrypoints/cli.js", "--config=.ci/ava.config.js", ...flags, ...avaFlags];
   const { code, output } = await node(name, [...ava, bundle], more);
   // With --match, some of the named files may have no such test.

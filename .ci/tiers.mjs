@@ -1,34 +1,31 @@
-/** What a test file needs, and so its tier. Both follow from the modules of test/ that it imports. Only its cost needs a list. */
+/** A test file's tier, which its folder decides, and what it needs, which follows from its imports: test/README.md. */
 import { readFileSync } from "node:fs";
 
-/** The few tests with real processes that `npm test` runs. */
-const SMOKE = /^test\/smoke\//;
-
-const HEAVY = readFileSync(".ci/heavy.txt", "utf8").split("\n");
-
-/** These belong to the full tier although they start no process themselves. */
-const SLOW = /^test\/(e2e\/|cmd\/course\/wrong-nodes|released\/|api\/redis\/large-collections)/;
-
-/** So do these, which race against real timers, and can fail on a starved machine. */
-const TIMED =
-  /^test\/(api\/redis\/long-commands|api\/http\/io\/deadlines|net\/transport\/slow-line|server\/primary\/(cut-off|one-history|slow))/;
-
-/** To peers and clients with short timeouts, a starved node is down. These files need such timeouts, so nothing runs beside them. */
-export const ALONE =
-  /^test\/(torture\/primary\/campaign|torture\/members|interop\/failover\/(cut|many-clients|moves)|e2e\/(many-clients|story)|server\/primary\/(cut-off|one-history|slow))/;
-
-/** Started last, one of these would run alone at the end. Measured times replace this guess (parts.mjs). */
-export const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;
+/** The innermost of these folders on a file's path decides. A file in none of them is quick. */
+const TIER_OF_FOLDER = new Map([
+  ["gate", "gate"],
+  ["full", "full"],
+  ["e2e", "full"],
+  ["released", "full"],
+  // The part of the full tier beside which nothing runs. To peers and clients with short timeouts, a starved node is down.
+  ["alone", "alone"],
+]);
 
 /** `modules`: the inputs of esbuild's metafile. `tools`: the programs that the file asks for with `needTool`. */
 export function describe(file, modules) {
+  const tier = TIER_OF_FOLDER.get(file.split("/").findLast((folder) => TIER_OF_FOLDER.has(folder))) ?? "quick";
   const reached = new Set([file]);
   for (const module of reached) for (const { path } of modules[module].imports) if (path.startsWith("test/")) reached.add(path);
-  const startsProcesses = [...reached].some((module) => modules[module].imports.some(({ path }) => path === "node:child_process"));
+  const starter = [...reached].find((module) => modules[module].imports.some(({ path }) => path === "node:child_process"));
+  const hasProcesses = starter !== undefined && !file.startsWith("test/smoke/");
+  if (tier === "quick" && hasProcesses) {
+    console.error(`${file} is in the quick tier, but can start processes (${starter}). Move it into a folder full/ beside it.`);
+    process.exit(2);
+  }
   const texts = [...reached].map((path) => readFileSync(path, "utf8"));
   const tools = texts.flatMap((text) => [...text.matchAll(/needTool\("([\w-]+)"\)/g)].map(([, tool]) => tool));
-  const isQuick = SMOKE.test(file) || !(SLOW.test(file) || TIMED.test(file) || startsProcesses);
-  return { file, tools, isQuick, isHeavy: HEAVY.includes(file), isShared: isQuick && !texts[0].includes("needs its own process") };
+  const isLight = (tier === "quick" || tier === "gate") && !hasProcesses;
+  return { file, tier, tools, isLight, isShared: isLight && !texts[0].includes("needs its own process") };
 }
 
 /**

@@ -12,6 +12,7 @@ const ENTRY_POINTS = /^(lib\/(index|client\/sdk\/connect|client\/adapters\/(keyv
 const CONTENTS = "examples/manual/README.md";
 
 const sourcesIn = (...folders: string[]): string[] => folders.flatMap(listFiles).filter((path) => /\.tsx?$/.test(path));
+const withoutTier = (path: string): string => path.replace(/\/(gate|full|alone)\//, "/");
 const product = sourcesIn("cmd", "lib");
 
 test("the project: every file in lib is reached from an entry point, an example, or a test other than its own", (t) => {
@@ -19,7 +20,7 @@ test("the project: every file in lib is reached from an entry point, an example,
   const roots = [...imports.keys()].filter((path) => ENTRY_POINTS.test(path) || /^examples\/|\.test\.ts$/.test(path));
   const isReached = (target: string): boolean => {
     const stem = target.replace(/^lib/, "test").replace(/\.ts$/, "");
-    const counts = (path: string): boolean => !path.startsWith(`${stem}.`) && !path.startsWith(`${stem}-`);
+    const counts = (path: string): boolean => [".", "-"].every((next) => !withoutTier(path).startsWith(stem + next));
     const reached = new Set(roots.filter(counts));
     for (const path of reached) {
       if (path === target) return true;

@@ -1,4 +1,4 @@
-/** Many values that expire together are removed on all nodes. test/cluster/replica/sweeping.test.ts checks that one tick is enough. */
+/** Many values that expire together are removed on all nodes. test/cluster/replica/gate/sweeping.test.ts checks that one tick is enough. */
 import test from "ava";
 import { InProcessNode } from "../support/in-process-node.ts";
 import { allUp, contentOf, createProcessCluster } from "../support/process-clusters.ts";

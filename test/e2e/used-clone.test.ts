@@ -62,5 +62,5 @@ test("a clone in which the manual's commands have run leaks nothing, and passes 
   );
   t.deepEqual(await run("git ls-files --others --exclude-standard"), []);
   t.is(readText(".dockerignore"), readText(".gitignore"));
-  await t.notThrowsAsync(run("node_modules/.bin/oxfmt --check && node_modules/.bin/ava test/tidy.test.ts test/links.test.ts"));
+  await t.notThrowsAsync(run("node_modules/.bin/oxfmt --check && node_modules/.bin/ava test/tidy.test.ts test/gate/links.test.ts"));
 });

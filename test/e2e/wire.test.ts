@@ -1,6 +1,6 @@
 /**
  * Counts the bytes between two real nodes with a proxy, and compares them with the repair receipts. Only figures that are the same in every
- * run are asserted. The number of pings and whether the first sketch decodes depend on chance: test/cluster/repair/sketches.test.ts checks
+ * run are asserted. The number of pings and whether the first sketch decodes depend on chance: test/cluster/repair/gate/sketches.test.ts checks
  * the sketch sizes with seeded dots, and `npm run bench -- wire` measures the totals.
  */
 import { setTimeout as sleep } from "node:timers/promises";

@@ -2,7 +2,7 @@
  * Tests a page with commands (lesson.ts): runs each command against real nodes and compares its output with the page. Each page has its own
  * test file, so that pages run in parallel. To update a page's output, run this and review the diff:
  *
- *   UPDATE_LESSONS=1 npx ava test/examples/01-three-nodes.test.ts
+ *   UPDATE_LESSONS=1 npx ava test/examples/full/01-three-nodes.test.ts
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";

@@ -129,7 +129,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     file: "lib/core/store/copies.ts",
     find: "copies.length === 0 ||",
     replace: "copies.length >= 0 ||",
-    test: ["core/store/touches", "a copy does not resurrect"],
+    test: ["core/store/gate/touches", "a copy does not resurrect"],
   },
   {
     name: "peers count as copies of a deletion that damage has interrupted",

@@ -19,7 +19,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     file: "lib/cluster/expiry/horizons.ts",
     find: " || !this.#store.context.covers(context)",
     replace: "",
-    test: ["cluster/expiry/stale-copies", "proves nothing until its extensions"],
+    test: ["cluster/expiry/gate/stale-copies", "proves nothing until its extensions"],
   },
   {
     name: "only members that are up must give their proof",

@@ -7,7 +7,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: "lib/cluster/expiry/sweep.ts",
     find: " && take(LEFTOVER, prefixEnd(LEFTOVER))",
     replace: "",
-    test: ["cluster/expiry/freeing", "last two fields"],
+    test: ["cluster/expiry/gate/freeing", "last two fields"],
   },
   {
     name: "a reply that took seconds shifts a correct cluster time",
@@ -35,7 +35,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     file: "lib/cluster/expiry/sweep.ts",
     find: "isBusy || !isCertain)",
     replace: "isBusy)",
-    test: ["cluster/expiry/reboots", "shared guess is years ahead"],
+    test: ["cluster/expiry/gate/reboots", "shared guess is years ahead"],
   },
   {
     name: "reboots: a guessed time removes collections beyond its floor",

@@ -1,4 +1,4 @@
-/** The README's session. `npm test` must not need curl, so fetch sends its requests; test/examples.test.ts runs it as written. */
+/** The README's session. `npm test` must not need curl, so fetch sends its requests; test/gate/examples.test.ts runs it as written. */
 import test from "ava";
 import { makeClone } from "../examples/clone.ts";
 import { checkSession } from "../examples/readme.ts";

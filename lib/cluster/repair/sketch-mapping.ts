@@ -7,7 +7,7 @@
  * solved ones (Rink 2013, "Mixed hypergraphs"; Luby's irregular codes use the same idea).
  *
  * The mixture needs about 1.3, 1.2 and 1.15 cells per difference at 100, 1,000 and 10,000 differences, which
- * test/cluster/repair/sketch.test.ts checks. A write touches about five cells.
+ * test/cluster/repair/gate/sketch.test.ts checks. A write touches about five cells.
  *
  *     light dots, 6 in 7:  three cells, in three of the four residues modulo 4, so that they never coincide;
  *                          and one of the first 8 cells, whatever the size of the table.

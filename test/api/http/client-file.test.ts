@@ -1,4 +1,4 @@
-/** The files that a node serves to browsers: the client library and the page. test/package.test.ts has the client's types. */
+/** The files that a node serves to browsers: the client library and the page. test/gate/package.test.ts has the client's types. */
 import { createHash } from "node:crypto";
 import test from "ava";
 import type * as client from "../../../lib/client/sdk/connect.ts";

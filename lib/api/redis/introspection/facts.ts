@@ -1,6 +1,6 @@
 /**
  * What Redis 7.2 reports about each command, beyond the arity and the keys in the command table. Cluster clients route by these facts.
- * test/api/redis/introspection.test.ts compares them with a real server.
+ * test/api/redis/full/introspection.test.ts compares them with a real server.
  */
 
 /** Where some of a command's keys are, and what the command does with them. Positions count from 1. */

@@ -1,3 +1,0 @@
-import { testLesson } from "./test-lesson.ts";
-
-testLesson("06-expiry");

@@ -1,3 +1,0 @@
-import { testLesson } from "./test-lesson.ts";
-
-testLesson("15-a-cut-cable-and-voters");

@@ -1,3 +1,0 @@
-import { testPage } from "./test-lesson.ts";
-
-testPage("examples/drills/README.md");

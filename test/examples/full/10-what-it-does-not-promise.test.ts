@@ -1,0 +1,3 @@
+import { testLesson } from "../test-lesson.ts";
+
+testLesson("10-what-it-does-not-promise");

@@ -1,0 +1,3 @@
+import { testLesson } from "../test-lesson.ts";
+
+testLesson("13-more-than-one-machine-holds");

@@ -1,0 +1,3 @@
+import { testPage } from "../test-lesson.ts";
+
+testPage("examples/drills/README.md");

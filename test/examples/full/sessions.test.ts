@@ -1,0 +1,3 @@
+import { testLesson } from "../test-lesson.ts";
+
+testLesson("sessions");

@@ -1,3 +1,0 @@
-import { testLesson } from "./test-lesson.ts";
-
-testLesson("shopping-list");
