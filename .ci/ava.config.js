@@ -1,4 +1,4 @@
-/** `npm test` runs the bundled tests (bundle.mjs), which start faster and share processes. `npx ava FILE` uses tsx. */
+/** `npm test` runs the bundled tests (bundle.mjs), which start faster and share processes. `npx ava FILE` runs the sources. */
 export default {
   files: ["dist/test/**/*.test.js"],
   nodeArguments: ["--enable-source-maps"],

@@ -13,8 +13,8 @@ import { takeLock } from "./lock.mjs";
 const ROOT = join(import.meta.dirname, "..");
 const STAMP = join(ROOT, "dist/cmd/.sources");
 const INPUT_FILES = ["package.json", "package-lock.json", "tsconfig.json"];
-/** The development packages that running needs: the bundler, what it bundles, and the loader for the lessons' programs. */
-const TOOLS = ["esbuild", "preact", "tsx"];
+/** The development packages that running needs: the bundler, and what it bundles. */
+const TOOLS = ["esbuild", "preact"];
 /** To npm these are optional. A clone that was copied from another kind of machine has the wrong ones. */
 const NATIVE = ["@lmdb/lmdb-", "@esbuild/"].map((start) => `node_modules/${start}${process.platform}-${process.arch}`);
 /** Exists while npm runs. */

@@ -195,7 +195,6 @@ const optionalLibraries = {
   aedes: "lib/net/mqtt/packages.ts",
   mqtt: "lib/net/mqtt/packages.ts",
   redis: "cmd/commands/files/redis.ts",
-  "tsx/esm/api": "cmd/commands/simulate/rule.ts",
 };
 
 /** Libraries that are bundled into the web page, so users do not install them. */

@@ -2,7 +2,7 @@
  * Draws what two disconnected nodes know about some keys, and predicts the result of their merge. GET /v1/why shows whether a node has a
  * write, has removed it, or has never seen it. The merge rule needs nothing else.
  *
- *   node --import=tsx draw.ts 8001 8002 data/rule.svg colour shape      the nodes' ports, the output file, and the keys
+ *   node draw.ts 8001 8002 data/rule.svg colour shape      the nodes' ports, the output file, and the keys
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";

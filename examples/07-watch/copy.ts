@@ -2,7 +2,7 @@
  * Keeps a local copy of all orders, using any node that responds. Opens the watch first, then lists the keys, and lists them again after a
  * reset. Prints a line for each change.
  *
- *   node --import=tsx examples/07-watch/copy.ts http://localhost:8001 http://localhost:8002
+ *   node examples/07-watch/copy.ts http://localhost:8001 http://localhost:8002
  */
 import { connect } from "../../lib/client/sdk/connect.ts";
 

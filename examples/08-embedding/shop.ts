@@ -1,7 +1,7 @@
 /**
  * One branch of a shop: a web server with an embedded Concord node under /kv. All branches share their prices.
  *
- *   node --import=tsx examples/08-embedding/shop.ts 8001 8002     this branch's port, and another branch's port
+ *   node examples/08-embedding/shop.ts 8001 8002     this branch's port, and another branch's port
  *
  * In your own program, import from "concord".
  */

@@ -1,7 +1,7 @@
 /**
  * A TCP proxy between two nodes that counts their traffic. Stop it to disconnect the nodes, and start it to reconnect them.
  *
- *   node --import=tsx wire.ts 8003:8001 8004:8002 [PICTURE]    forwards port 8003 to 8001, and port 8004 to 8002
+ *   node wire.ts 8003:8001 8004:8002 [PICTURE]    forwards port 8003 to 8001, and port 8004 to 8002
  *
  * Each time the nodes agree again after a difference, it prints the byte counts and draws them into the file PICTURE.
  */

@@ -1,7 +1,7 @@
 /**
  * Adds a job for each order, and waits until the workers have finished them.
  *
- *   node --import=tsx examples/queue/add.ts 8003 1 2 3     the port of a node, and the numbers of the orders
+ *   node examples/queue/add.ts 8003 1 2 3     the port of a node, and the numbers of the orders
  */
 import { Queue, QueueEvents } from "bullmq";
 import { Redis } from "ioredis";

@@ -1,7 +1,7 @@
 /**
  * A BullMQ worker that books payments. Any number of workers may run, on any nodes of a cluster with a primary.
  *
- *   node --import=tsx examples/queue/worker.ts ada 8001     its name, and the port of a node
+ *   node examples/queue/worker.ts ada 8001     its name, and the port of a node
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker, type Job } from "bullmq";

@@ -2,7 +2,7 @@
  * A web server that can run as several instances with shared logins. Sessions, failed login counts and feature flags are stored in Concord.
  * The server keeps no state, so it can be stopped at any time.
  *
- *   node --import=tsx examples/sessions/server.ts 8003 http://localhost:8001 http://localhost:8002     its port, and the nodes, nearest first
+ *   node examples/sessions/server.ts 8003 http://localhost:8001 http://localhost:8002     its port, and the nodes, nearest first
  *
  * In your own program, import from "concord/client".
  */

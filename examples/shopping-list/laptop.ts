@@ -2,7 +2,7 @@
  * A shopping list on a laptop: a web page, served by a process with an embedded Concord node. It works offline, and receives the other
  * laptops' changes when they reconnect.
  *
- *   node --import=tsx examples/shopping-list/laptop.ts ada 8001 http://localhost:8003 http://localhost:8004
+ *   node examples/shopping-list/laptop.ts ada 8001 http://localhost:8003 http://localhost:8004
  *
  * The arguments are the laptop's name, its port, the address at which others reach it, and the other laptop's address. In your own program,
  * import from "concord" and "concord/client".

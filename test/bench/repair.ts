@@ -78,7 +78,7 @@ function shown(outcome: CellOutcome, payloadBytes: number): string {
 
 async function runCell(system: SystemName, options: WorkloadOptions): Promise<CellOutcome> {
   const task = JSON.stringify({ ...options, system });
-  const child = fork(CELL, [task], { execArgv: ["--import=tsx"], stdio: ["ignore", "ignore", "pipe", "ipc"] });
+  const child = fork(CELL, [task], { stdio: ["ignore", "ignore", "pipe", "ipc"] });
   let stderr = "";
   child.stderr?.setEncoding("utf8").on("data", (chunk: string) => (stderr += chunk));
   const exited = once(child, "exit");

@@ -19,7 +19,7 @@ const NPM = `#!/bin/sh
 echo "$@" >> npm.log
 mkdir node_modules/half || exit 217
 while [ -e hold ]; do sleep 0.1; done
-mkdir -p ${NATIVE} node_modules/esbuild node_modules/preact node_modules/tsx
+mkdir -p ${NATIVE} node_modules/esbuild node_modules/preact
 cp package-lock.json node_modules/.package-lock.json
 rmdir node_modules/half`;
 
@@ -29,7 +29,7 @@ async function createClone(t: ExecutionContext) {
   const path = (name: string): string => join(home, name);
   for (const name of ["package.json", ".ci/ensure.mjs", ".ci/lock.mjs", "cmd/concord.js", "cmd/node-version.js"])
     cpSync(join(ROOT, name), path(name));
-  const tools = ["esbuild", "preact", "tsx"].map((name) => [`node_modules/${name}`, { version: "1", dev: true }] as const);
+  const tools = ["esbuild", "preact"].map((name) => [`node_modules/${name}`, { version: "1", dev: true }] as const);
   const lockOf = (more: object): string => JSON.stringify({ packages: { ...Object.fromEntries(tools), ...more } });
   writeFileSync(path("package-lock.json"), lockOf({ [NATIVE]: { version: "1", optional: true } }));
   const build = 'fs.mkdirSync("dist/cmd", { recursive: true }); fs.writeFileSync("dist/cmd/main.js", "console.log(`runs`)");';

@@ -81,7 +81,7 @@ function unsyncedIn(trace: string): string[] {
     if (dirty.has(from)) problems.push(`the content of ${to}`);
     names.add(to);
   }
-  return [...problems, ...[...names].filter((name) => existsSync(name) && !name.includes("/tsx-"))];
+  return [...problems, ...[...names].filter((name) => existsSync(name))];
 }
 
 async function startSource(t: ExecutionContext): Promise<{ node: NodeProcess; home: string; at: string }> {

@@ -62,7 +62,7 @@ async function pathOfRequest(t: ExecutionContext, argvOf: (url: string) => strin
 }
 
 /** As in a program that embeds a node, which keeps the defaults of Node.js. */
-const script = (text: string) => ["--import=tsx", "--input-type=module", "-e", text];
+const script = (text: string) => ["--input-type=module", "-e", text];
 
 testOnLinux("a node reaches its peer", async (t) => {
   const argvOf = (url: string) =>

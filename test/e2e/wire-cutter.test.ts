@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import test from "ava";
-import { IS_COMPILED, LOADER, ROOT } from "../support/launch.ts";
+import { IS_COMPILED, ROOT } from "../support/launch.ts";
 
 const CUTTER = IS_COMPILED ? "./dist/cmd/wire-cutter.js" : "./cmd/commands/up/wire-cutter.ts";
 
@@ -19,6 +19,6 @@ const PROGRAM = `
   });`;
 
 test("a cut also ends a connection that is still being opened", async (t) => {
-  const { stdout } = await promisify(execFile)(process.execPath, [...LOADER, `--import=${CUTTER}`, "-e", PROGRAM], { cwd: ROOT });
+  const { stdout } = await promisify(execFile)(process.execPath, [`--import=${CUTTER}`, "-e", PROGRAM], { cwd: ROOT });
   t.is(stdout, "EHOSTUNREACH");
 });

@@ -10,7 +10,7 @@ import type { ExecutionContext } from "ava";
 import { transform } from "esbuild";
 import { startNode, type RunningNode, type ServeOptions } from "../../lib/server/serve.ts";
 import { grpcClient } from "../api/grpc/support.ts";
-import { LOADER, moduleUrl } from "../support/launch.ts";
+import { moduleUrl } from "../support/launch.ts";
 import { waitFor } from "../support/wait.ts";
 import { listFiles } from "../tidy/tree.ts";
 import { examplesIn, fits, type Example } from "./blocks.ts";
@@ -149,7 +149,7 @@ export class Scene {
         return `"${moduleUrl(`lib/${path}.ts`)}"`;
       });
     this.write("program.mjs", (await transform(source, { loader: "ts", target: "node26" })).code);
-    return this.#toEnd(example, `node ${LOADER.join(" ")} program.mjs`);
+    return this.#toEnd(example, "node program.mjs");
   }
 
   async #command(example: Example): Promise<readonly string[]> {

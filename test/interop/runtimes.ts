@@ -83,7 +83,7 @@ function runtimes(): [name: string, program: string, ...args: string[]][] {
   const { OTHER_BUN, OTHER_DENO } = process.env;
   const deno = ["run", "--allow-net", "--allow-env"];
   const all: ReturnType<typeof runtimes> = [
-    ["Node.js", process.execPath, "--import=tsx"],
+    ["Node.js", process.execPath],
     ["Bun", installed("@oven", "bin/bun"), "run"],
     ["Deno", installed("@deno", "deno"), ...deno],
   ];

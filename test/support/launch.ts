@@ -1,4 +1,4 @@
-/** How tests start Node. `npm test` runs the bundles in dist/ (.ci/bundle.mjs), and `npx ava FILE` runs the sources through tsx. */
+/** How tests start Node. `npm test` runs the bundles in dist/ (.ci/bundle.mjs), and `npx ava FILE` runs the sources. */
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -8,11 +8,8 @@ export const ROOT = dirname(createRequire(import.meta.url).resolve("concord/pack
 
 export const IS_COMPILED = import.meta.url.endsWith(".js");
 
-/** Node's flags for running this project's modules. */
-export const LOADER: readonly string[] = IS_COMPILED ? [] : [`--import=${import.meta.resolve("tsx")}`];
-
 /** Node's arguments for running `concord` in the folder ROOT. */
-export const MAIN: readonly string[] = IS_COMPILED ? ["dist/cmd/main.js"] : ["--import=tsx", "cmd/main.ts"];
+export const MAIN: readonly string[] = [IS_COMPILED ? "dist/cmd/main.js" : "cmd/main.ts"];
 
 /** The URL of a module for another process, such as "lib/index.ts". TEST_SCRIPTS in .ci/bundle.mjs must match its path. */
 export function moduleUrl(path: string): string {
@@ -21,7 +18,7 @@ export function moduleUrl(path: string): string {
 
 /** Node's arguments for running a script, such as "test/storage/engine-child.ts". */
 export function scriptOf(path: string): string[] {
-  return [...LOADER, fileOf(path)];
+  return [fileOf(path)];
 }
 
 function fileOf(path: string): string {

@@ -7,14 +7,14 @@ import { once } from "node:events";
 import { join } from "node:path";
 import type { ExecutionContext } from "ava";
 import { keepLines, plainEnvironment } from "../support/processes.ts";
-import { LOADER, MAIN, ROOT } from "../support/launch.ts";
+import { MAIN, ROOT } from "../support/launch.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 
 needTool("curl");
 
-const PROGRAM = [process.execPath, ...LOADER, join(ROOT, MAIN.at(-1)!)].map((word) => `'${word}'`).join(" ");
+const PROGRAM = [process.execPath, join(ROOT, MAIN.at(-1)!)].map((word) => `'${word}'`).join(" ");
 
 export interface Started {
   /** Both output streams. */

@@ -47,17 +47,11 @@ function locationIn({ stack = "" }: Error, file: string): string {
 }
 
 async function importFile(file: string): Promise<Readonly<Record<string, unknown>>> {
-  // A clone has tsx. Without it, newer versions of Node.js load TypeScript themselves.
-  if (/\.m?ts$/.test(file)) (await import("tsx/esm/api").catch(() => undefined))?.register();
   try {
     return (await import(pathToFileURL(resolve(file)).href)) as Readonly<Record<string, unknown>>;
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === "ERR_MODULE_NOT_FOUND" && message.includes(resolve(file))) throw usageFailure(`--rule=${file}: there is no such file`);
-    if (code === "ERR_UNKNOWN_FILE_EXTENSION")
-      throw usageFailure(
-        `--rule=${file}: this version of Node.js cannot load TypeScript; use JavaScript, or run the command in a clone of the repository`,
-      );
     throw new Failure(
       EXIT.usage,
       `--rule=${file} cannot be loaded: ${error instanceof Error ? `${error.name}: ${message}${locationIn(error, file)}` : String(error)}`,

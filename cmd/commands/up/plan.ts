@@ -103,10 +103,9 @@ export function programOf({ execPath, execArgv, argv, cwd }: ProcessLike): Progr
   const script = argv[1] ?? "";
   // Children cannot share the debugger's port.
   const nodeFlags = execArgv.filter((flag) => !flag.startsWith("--inspect"));
-  const fromSource = script.endsWith(".ts");
   // Commands in node_modules/.bin are not on the PATH, so they need npx.
   const installed = basename(dirname(script)) === ".bin" ? "npx concord" : "concord";
   const isInstalled = basename(script) === "concord" && basename(dirname(script)) !== "cmd";
-  const shown = isInstalled ? installed : `node ${fromSource ? "--import=tsx " : ""}${shellWord(relative(cwd(), script))}`;
+  const shown = isInstalled ? installed : `node ${shellWord(relative(cwd(), script))}`;
   return { command: execPath, nodeFlags, script, shown };
 }

@@ -116,12 +116,12 @@ test("metrics count requests, writes and repairs", async (t) => {
   );
   t.true(...compared(value(ofB, 'concord_repair_bytes_total{direction="in"}')!, ">", 0));
   t.true(...compared(value(ofA, 'concord_repair_bytes_total{direction="out"}')!, ">", 0));
-  for (const of of [ofA, ofB]) {
-    t.deepEqual([value(of, "concord_keys"), value(of, "concord_values"), value(of, "concord_siblings")], [2, 3, 1]);
-    t.is(value(of, "concord_ready"), 1);
-    t.true(...compared(value(of, "concord_inbox_length")!, ">=", 0));
-    t.true(...compared(value(of, 'concord_event_loop_lag_seconds{quantile="0.99"}')!, ">=", 0));
-    t.true(...compared(value(of, "concord_resident_memory_bytes")!, ">", 10_000_000));
+  for (const metrics of [ofA, ofB]) {
+    t.deepEqual([value(metrics, "concord_keys"), value(metrics, "concord_values"), value(metrics, "concord_siblings")], [2, 3, 1]);
+    t.is(value(metrics, "concord_ready"), 1);
+    t.true(...compared(value(metrics, "concord_inbox_length")!, ">=", 0));
+    t.true(...compared(value(metrics, 'concord_event_loop_lag_seconds{quantile="0.99"}')!, ">=", 0));
+    t.true(...compared(value(metrics, "concord_resident_memory_bytes")!, ">", 10_000_000));
   }
   const again = await metricsOf(t, a!.url);
   t.is(value(again, 'concord_http_requests_total{route="GET /metrics",status="2xx"}'), 1, "the previous scrape is counted");

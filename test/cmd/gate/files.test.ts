@@ -15,7 +15,7 @@ import { MEMBER_CHANGES_MAX } from "../../../lib/core/interface/collections.ts";
 import { send } from "../../support/http.ts";
 import { entryAt } from "../../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { LOADER, MAIN, ROOT } from "../../support/launch.ts";
+import { MAIN, ROOT } from "../../support/launch.ts";
 import { openProxy } from "../../support/proxy.ts";
 import { damage } from "../../support/stores.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
@@ -363,7 +363,7 @@ test("backup, restore, export and import work in pipes, with their messages on s
   const at = `--node=${node.url}`;
   const script = `
     set -e -o pipefail
-    concord() { ${[process.execPath, ...LOADER, join(ROOT, MAIN.at(-1)!)].map(shellWord).join(" ")} "$@"; }
+    concord() { ${[process.execPath, join(ROOT, MAIN.at(-1)!)].map(shellWord).join(" ")} "$@"; }
     concord backup - ${at} | gzip > good.gz
     gzip -dc good.gz | concord restore /dev/stdin --data=piped
     concord backup >(concord restore - --data=substituted) ${at}; wait $!

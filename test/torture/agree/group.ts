@@ -3,7 +3,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { AgreementView } from "../../../lib/core/interface/status.ts";
 import { AgreeNode } from "../../support/agree-group.ts";
-import { LOADER, moduleUrl, scriptOf } from "../../support/launch.ts";
+import { moduleUrl, scriptOf } from "../../support/launch.ts";
 import { startProcessCluster } from "../../support/process-clusters.ts";
 import { temporaryFolder, type Teardown } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
@@ -24,7 +24,7 @@ export async function startGroup(t: Teardown, site: Site | undefined): Promise<G
   const home = await temporaryFolder(t);
   const plantFile = join(home, "plant");
   const clocks = await Promise.all((site?.machines ?? []).map(({ name }) => createSetClock(join(home, name), "UTC")));
-  const program = [...LOADER, `--import=${moduleUrl("test/torture/agree/plants.ts")}`, scriptOf("cmd/main.ts").at(-1)!];
+  const program = [`--import=${moduleUrl("test/torture/agree/plants.ts")}`, scriptOf("cmd/main.ts").at(-1)!];
   // Reading the offset's file at every use of the clock would slow the node down several times.
   const variables = ["FAKETIME_NO_CACHE=0", "FAKETIME_CACHE_DURATION=1", `TORTURE_PLANT=${plantFile}`];
   const each = (at: number) => ({ wrap: [...(clocks[at]?.wrap ?? ["env"]), ...variables] });

@@ -225,13 +225,13 @@ test.serial("from the sources and compiled, the worker keeps a program alive whi
   await writeFile(join(compiled, "package.json"), '{"type":"module"}');
   await symlink(resolve("node_modules"), join(compiled, "node_modules"), "junction");
 
-  for (const [file, ...flags] of [[join(sources, "lua-thread.ts"), "--import=tsx"], [join(compiled, "lua-thread.js")]]) {
+  for (const file of [join(sources, "lua-thread.ts"), join(compiled, "lua-thread.js")]) {
     const program = `
-      import { LuaThread } from ${JSON.stringify(pathToFileURL(file!))};
+      import { LuaThread } from ${JSON.stringify(pathToFileURL(file))};
       const thread = new LuaThread();
       for (let i = 0; i < 2; i++) console.log(String(await thread.run(["run", "id", [], []], "return 6 * 7", { timeMs: 50_000, earnedMs: 0, bytes: 0 })));`;
     // Shorter than the time after which an idle worker is stopped.
-    const { stdout } = await promisify(execFile)(process.execPath, [...flags, "--input-type=module", "--eval", program], {
+    const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", program], {
       timeout: 55_000,
     });
     t.is(stdout, "42\n42\n", file);

@@ -37,7 +37,7 @@ test("an unknown CA, another name and the wrong scheme each name their cure, and
   t.is(await failureOf(secure, `--tls-ca=${tls.ca}`), "");
 
   const program = `import("./lib/client/sdk/connect.ts").then(({ connect }) => connect("${secure}").put("k", 1))`;
-  await promisify(execFile)(process.execPath, ["--import=tsx", "-e", program], {
+  await promisify(execFile)(process.execPath, ["-e", program], {
     cwd: ROOT,
     env: { ...process.env, NODE_EXTRA_CA_CERTS: tls.ca },
   });
@@ -64,5 +64,5 @@ test("plain bytes in place of the response leave the outcome unknown", async (t)
 
   const program = `import("./lib/client/sdk/connect.ts").then(({ connect }) => connect("${url}").put("k", 1)).catch((e) => console.log(e.mayBeStored))`;
   const options = { cwd: ROOT, env: { ...process.env, NODE_EXTRA_CA_CERTS: ca } };
-  t.is((await promisify(execFile)(process.execPath, ["--import=tsx", "-e", program], options)).stdout, "true\n");
+  t.is((await promisify(execFile)(process.execPath, ["-e", program], options)).stdout, "true\n");
 });

@@ -46,7 +46,7 @@ test.serial("a real node passes every step, Python the third, and the last solut
 test.serial("each starter answers a ping, and lacks the next route", async (t) => {
   const starter = (ending: string): string => join(COURSE, `starters/node.${ending}`);
   const commands = [
-    [process.execPath, "--import=tsx", starter("ts")],
+    [process.execPath, starter("ts")],
     [...PYTHON, starter("py")],
     ["go", "run", starter("go")],
   ];

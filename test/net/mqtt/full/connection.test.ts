@@ -10,7 +10,7 @@ import { Exchanges, type ExchangesDeps } from "../../../../lib/net/mqtt/exchange
 import { PIECE_BYTES, piecesOf, Reassembler } from "../../../../lib/net/mqtt/pieces.ts";
 import { checkNodeOptions } from "../../../../lib/server/options.ts";
 import { openProxy } from "../../../support/proxy.ts";
-import { LOADER, moduleUrl, ROOT } from "../../../support/launch.ts";
+import { moduleUrl, ROOT } from "../../../support/launch.ts";
 import { freePort, freePorts } from "../../../support/ports.ts";
 import { certificatesFor } from "../../../support/secrets.ts";
 import { temporaryFolder } from "../../../support/teardown.ts";
@@ -200,7 +200,7 @@ test("a missing package is reported with the command that installs it", async (t
   const program = `
     const { loadClient, loadBroker } = await import("${moduleUrl("lib/net/mqtt/packages.ts")}");
     for (const load of [() => loadClient(false), () => loadClient(true), loadBroker]) await load().catch(({ code, message }) => console.log(code, message));`;
-  const argv = [...LOADER, `--import=${join(folder, "register.mjs")}`, "--input-type=module", "-e", program];
+  const argv = [`--import=${join(folder, "register.mjs")}`, "--input-type=module", "-e", program];
   const { stdout } = await promisify(execFile)(process.execPath, argv, { cwd: ROOT });
   t.deepEqual(stdout.trim().split("\n"), [
     "invalid --mqtt needs the package mqtt, which is not installed: npm install mqtt",
