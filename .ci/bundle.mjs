@@ -39,7 +39,6 @@ const TEST_SCRIPTS = [
   "lib/client/adapters/unstorage.ts",
   "lib/net/mqtt/packages.ts",
   "test/**/*-child.ts",
-  "test/sim/mutants.ts",
   "test/torture/agree/plants.ts",
   "test/torture/main.ts",
   "test/torture/tools.ts",

@@ -11,7 +11,7 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 120
     # The tests install Debian's packages, and make network namespaces.
     container:
       image: node:26-bookworm
@@ -23,6 +23,12 @@ jobs:
       - run: npm run test:full
         env:
           SEED: ${{ github.run_number }}0000
+
+  model:
+    uses: ./.github/workflows/model.yml
+
+  planted-bugs:
+    uses: ./.github/workflows/planted-bugs.yml
 
   clients:
     runs-on: ubuntu-latest

@@ -1,5 +1,7 @@
 /** The searches of voters.pml, which explains the bounds and names the rules. Each takes under a minute of CPU. */
 
+export const MODEL = "test/model/voters.pml";
+
 export interface Search {
   readonly of: string;
   /** With all rules on, no state within these bounds may break the promise. */

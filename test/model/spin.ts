@@ -5,8 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { needTool } from "../torture/tools.ts";
-
-export const MODEL = "test/model/voters.pml";
+import { MODEL } from "./searches.ts";
 
 /** The model has only assertions, and all its steps touch shared state. Beyond MEMLIM megabytes the search ends as incomplete. */
 const COMPILER_FLAGS = ["-O2", "-w", "-DSAFETY", "-DNOREDUCE", "-DNOFAIR", "-DMEMLIM=6000"];

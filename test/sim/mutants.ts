@@ -4,9 +4,10 @@
  *
  * Most bugs share one copy and one process, and are switched on one at a time (mutant-switches.ts). With `--apart` each bug gets its own,
  * which takes three times as long and must give the same result. `--reseed` searches longer, and saves the seeds that have moved.
- * `--shard=2/3` takes every third bug, from the second on. Other arguments select bugs by a part of their name.
+ * `--since=COMMIT` takes the bugs whose files differ from that commit. `--shard=2/3` takes every third bug, from the second on.
+ * Other arguments select bugs by a part of their name.
  */
-import { fork, spawnSync, type ChildProcess } from "node:child_process";
+import { execFileSync, fork, spawnSync, type ChildProcess } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
@@ -45,15 +46,25 @@ interface Copy {
 }
 
 const { values: flags, positionals } = parseArgs({
-  options: { apart: { type: "boolean" }, reseed: { type: "boolean" }, shard: { type: "string", default: "1/1" } },
+  options: {
+    apart: { type: "boolean" },
+    reseed: { type: "boolean" },
+    since: { type: "string" },
+    shard: { type: "string", default: "1/1" },
+  },
   allowPositionals: true,
 });
 const only = positionals.join(" ");
 const [shard = 1, shards = 1] = flags.shard.split("/").map(Number);
-const chosen = MUTANTS.filter(({ name }, at) => name.includes(only) && at % shards === shard - 1);
-if (chosen.length === 0) {
+const matching = MUTANTS.filter(({ name }, at) => name.includes(only) && at % shards === shard - 1);
+if (matching.length === 0) {
   console.error(`no planted bug of shard ${flags.shard} has "${only}" in its name`);
   process.exit(2);
+}
+const chosen = flags.since === undefined ? matching : changedSince(flags.since, matching);
+if (chosen.length === 0) {
+  console.log(`no file of a planted bug has changed since ${flags.since}`);
+  process.exit(0);
 }
 const reseeds = flags.reseed === true;
 const startedMs = performance.now();
@@ -91,6 +102,13 @@ console.log(
     : `${survivors.length} of ${rows.length} planted bugs were NOT caught: ${survivors.map(({ mutant }) => mutant.name).join("; ")}`,
 );
 process.exitCode = survivors.length === 0 ? 0 : 1;
+
+/** A change to the simulator can move any bug's seed, or blind any check. */
+function changedSince(commit: string, mutants: readonly Mutant[]): readonly Mutant[] {
+  const changed = execFileSync("git", ["diff", "--name-only", commit, "--"], { cwd: ROOT, encoding: "utf8" }).split("\n");
+  if (changed.some((path) => /^(lib\/sim\/|test\/sim\/(mutant|found\/))/.test(path))) return mutants;
+  return mutants.filter(({ file, test }) => changed.includes(file) || (test !== undefined && changed.includes(`test/${test[0]}.test.ts`)));
+}
 
 function textOf(file: string): string {
   return readFileSync(join(ROOT, file), "utf8");
