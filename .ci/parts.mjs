@@ -21,9 +21,9 @@ export function hasPassed(name) {
   return record.passed?.includes(name) === true;
 }
 
-/** Undefined if the part has never passed here. */
+/** Zero if the part has never passed here. */
 export function secondsOf(name) {
-  return record.seconds[name];
+  return record.seconds[name] ?? 0;
 }
 
 /** Saved at once, so that a run that is interrupted can be continued. */

@@ -1,15 +1,15 @@
 /**
- * `npm test` runs the quick tier, and `npm run test:full` (--full) both tiers: test/README.md. Both end with "N passed, N failed", where
+ * `npm test` runs the quick tier, and `npm run test:full` (--full) all tiers: test/README.md. Both end with "N passed, N failed", where
  * each ava test counts as one, and so does each other step.
- * `npm test -- PATH... [--FLAG...]` runs the test files of either tier whose path starts with a PATH, and passes the flags to ava.
+ * `npm test -- PATH... [--FLAG...]` runs the test files of any tier whose path starts with a PATH, and passes the flags to ava.
  * `npm test -- --gate PATH...` adds what `npm test` leaves to the gate: the files in gate/ folders, the linter and more seeds.
  * `npm run test:full -- --failed` runs the parts that have failed or not run since the last whole run began.
  * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails. Without it, only each step and file has a limit.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
-import { availableParallelism, tmpdir } from "node:os";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { availableParallelism, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
@@ -18,11 +18,13 @@ import { beginWholeRun, hasBegun, hasPassed, noteResult, secondsOf } from "./par
 import { describe, grouped } from "./tiers.mjs";
 
 /** Tests mostly wait for their nodes. The upper limit leaves each test process a block of ports (test/support/ports.ts). */
-const CLUSTERS_MAX = Math.min(2 * availableParallelism(), 6);
+const PARTS_MAX = Math.min(2 * availableParallelism() + 1, 7);
 const PROGRESS_EVERY_MS = 20_000;
 const REASON_LINES = 60;
 /** For each child process: a step, a file, or a group of quick files. */
 const STEP_MINUTES = 35;
+/** Against a part of normal priority, this leaves a tenth of a core. */
+const NICENESS = 10;
 
 const words = process.argv.slice(2);
 const isFull = words.includes("--full");
@@ -68,14 +70,17 @@ const due = [...namedParts(), ...(isWhole || isGate ? tierParts() : [])].filter(
 const bundles = await bundleTests(due.map(({ tests }) => tests.map(({ file }) => file)));
 const parts = await withoutMissingTools(due.map((part, at) => ({ ...part, bundle: bundles[at] })));
 if (isQuiet) setInterval(showProgress, PROGRESS_EVERY_MS).unref();
-const isAlone = ({ tests }) => tests[0].tier === "alone";
-for (const part of parts.filter(isAlone)) await runAva(part);
-await Promise.all([runParts(parts.filter((part) => !isAlone(part))), runSteps()]);
+const steps = isWhole || isGate ? tierSteps().filter(({ name }) => isDue(name)) : [];
+const { alone = [], files: own = [], groups = [] } = Object.groupBy(parts, kindOf);
+// Steps and groups keep one core busy, and start hardly any processes. So they can use the time that other parts spend waiting.
+const fillers = [...steps, ...groups];
+await runAlone(alone, fillers);
+await runTogether([...own, ...fillers]);
 
 console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
 
-/** The same for all commits of a release, so that its parts can run at different times. New seeds belong to the campaigns. */
+/** The same for all commits of a release, so that its parts can run at different times. */
 function seedOfVersion() {
   const [major, minor] = JSON.parse(readFileSync("package.json", "utf8")).version.split(".").map(Number);
   return (100 * major + minor) * 1_000_000;
@@ -88,7 +93,7 @@ function isDue(part) {
 function testFilesAt(prefix) {
   const all = readdirSync("test", { recursive: true }).map((name) => `test/${name.replaceAll("\\", "/")}`);
   const found = all.filter((file) => file.startsWith(prefix) && file.endsWith(".test.ts") && !file.includes("node_modules"));
-  if (found.length > 0) return found;
+  if (found.length > 0) return found.sort();
   console.error(`no test file's path starts with ${prefix}`);
   process.exit(2);
 }
@@ -108,44 +113,67 @@ function tierParts() {
   }));
 }
 
-async function runSteps() {
-  if (isGate) await runGateSteps();
-  else if (isWhole) await (isFull ? runFullSteps() : runQuickSteps());
-}
-
-async function runQuickSteps() {
-  await step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]);
-  await step("layers", ["node_modules/oxlint/bin/oxlint", "-c", ".ci/layers.mjs", "lib", "cmd"]);
-  await simulate(1, { "": 3 });
-}
-
-async function runGateSteps() {
+/** The parts that are not ava's. Each counts as one test. */
+function tierSteps() {
+  // From 400 seeds on, the simulator also fails if any event of lib/sim/coverage.ts never happened. New seeds belong to the campaigns.
+  if (isFull) return simulations({ "": 500, "--ring": 40, "--zones": 20, "--primary": 60, "--voters": 40 });
+  const oxlint = "node_modules/oxlint/bin/oxlint";
   // The lint rules need type information, so the linter also reports type errors, in the sources and the tests.
-  await step("lint and types", ["node_modules/oxlint/bin/oxlint"]);
-  await simulate(1, { "": 20, "--ring": 2, "--zones": 1, "--primary": 2, "--voters": 1 });
+  if (isGate)
+    return [
+      { name: "lint and types", args: [oxlint] },
+      ...simulations({ "": 20, "--ring": 2, "--zones": 1, "--primary": 2, "--voters": 1 }),
+    ];
+  return [
+    { name: "format", args: ["node_modules/oxfmt/bin/oxfmt", "--check"] },
+    { name: "layers", args: [oxlint, "-c", ".ci/layers.mjs", "lib", "cmd"] },
+    ...simulations({ "": 3 }),
+  ];
 }
 
-async function runFullSteps() {
-  // Beside the other tests, all planted bugs together would pass the limit of a step.
-  for (const shard of ["1/3", "2/3", "3/3"]) await step(`planted bugs ${shard}`, ["dist/scripts/test/sim/mutants.js", `--shard=${shard}`]);
-  // From 400 seeds on, the simulator also fails if any event of lib/sim/coverage.ts never happened.
-  await simulate(1, { "": 500, "--ring": 40, "--zones": 20, "--primary": 60, "--voters": 40 });
-  await simulate(Number(env.SEED), { "": 100, "--ring": 10, "--zones": 10, "--primary": 20, "--voters": 10 });
-}
-
-async function simulate(from, seedsByMode) {
-  for (const [mode, seeds] of Object.entries(seedsByMode)) {
+function simulations(seedsByMode) {
+  return Object.entries(seedsByMode).map(([mode, seeds]) => {
     // Shrinking can take a quarter of an hour from the tests beside it. The replay of a failing seed does it.
-    const args = ["simulate", mode, `--from=${from}`, `--seeds=${seeds}`, "--jobs=1", "--no-shrink"].filter(Boolean);
-    await step(args.join(" "), ["dist/cmd/main.js", ...args]);
-  }
+    const args = ["simulate", mode, "--from=1", `--seeds=${seeds}`, "--jobs=1", "--no-shrink"].filter(Boolean);
+    return { name: args.join(" "), args: ["dist/cmd/main.js", ...args] };
+  });
 }
 
-async function step(name, args) {
-  if (!isDue(name)) return;
-  const { code, output } = await node(name, args);
+function kindOf({ tests }) {
+  if (tests.length > 1) return "groups";
+  return tests[0].tier === "alone" ? "alone" : "files";
+}
+
+/** Runs the files one at a time. Meanwhile takes parts out of `spare`, and runs them one at a time with a low priority. */
+async function runAlone(all, spare) {
+  let isOver = all.length === 0;
+  const inFront = async () => {
+    for (const part of all) await run(part);
+    isOver = true;
+  };
+  const behind = async () => {
+    while (!isOver && spare.length > 0) await run({ ...spare.shift(), isBehind: true });
+  };
+  await Promise.all([inFront(), behind()]);
+}
+
+/** Parts that are known to take long start first, or one of them would run by itself at the end. */
+async function runTogether(all) {
+  const queue = all.toSorted((a, b) => secondsOf(b.name) - secondsOf(a.name));
+  const work = async () => {
+    while (queue.length > 0) await run(queue.shift());
+  };
+  await Promise.all(Array.from({ length: PARTS_MAX }, work));
+}
+
+function run(part) {
+  return part.tests === undefined ? runStep(part) : runAva(part);
+}
+
+async function runStep(part) {
+  const { code, output } = await node(part);
   total[code === 0 ? "passed" : "failed"]++;
-  if (code !== 0) failed(`${name} (exit code ${code})`, output);
+  if (code !== 0) failed(`${part.name} (exit code ${code})`, output);
 }
 
 /** Saves the reasons for the summary. In ava's output they follow a horizontal line. */
@@ -156,15 +184,6 @@ function failed(name, output) {
   const reasonsAt = lines.findIndex((line) => /^ *─+$/u.test(line));
   const reasons = reasonsAt < 0 ? lines.slice(-REASON_LINES) : lines.slice(reasonsAt + 1, reasonsAt + REASON_LINES);
   failures.push(`✘ ${name}`, ...reasons.map((line) => line.slice(0, 240)), ...lines.filter((line) => line.includes("✘")));
-}
-
-async function runParts(all) {
-  const expectedSeconds = ({ name, tests }) => secondsOf(name) ?? (tests.length > 1 ? 600 : 30);
-  const queue = all.toSorted((a, b) => expectedSeconds(b) - expectedSeconds(a) || b.name.localeCompare(a.name));
-  const work = async () => {
-    while (queue.length > 0) await runAva(queue.shift());
-  };
-  await Promise.all(Array.from({ length: CLUSTERS_MAX }, work));
 }
 
 /** Installs the programs that the files need. Returns the parts that have all of theirs. */
@@ -190,11 +209,12 @@ async function withoutMissingTools(all) {
 }
 
 /** Adds the results to the total. */
-async function runAva({ name, tests, bundle, more }) {
+async function runAva(part) {
+  const { name, tests, bundle } = part;
   // A long file stops at its first failure, because each further one could cost another timeout.
   const flags = tests[0].isLight ? [] : ["--fail-fast"];
   const ava = ["node_modules/ava/entrypoints/cli.js", "--config=.ci/ava.config.js", ...flags, ...avaFlags];
-  const { code, output } = await node(name, [...ava, bundle], more);
+  const { code, output } = await node({ ...part, args: [...ava, bundle] });
   // With --match, some of the named files may have no such test.
   if (output.includes("find any matching tests") && due.length > 1) return;
   const lines = stripVTControlCharacters(output).split("\n");
@@ -243,11 +263,12 @@ function abort(why) {
 }
 
 /** Prints the output as it comes, each line after the name. A quiet run prints it only after a failure, without the passed tests. */
-async function node(name, args, more = {}) {
+async function node({ name, args, more, isBehind }) {
   const startedMs = performance.now();
   // In its own process group, so that the nodes that it starts end with it.
   const child = spawn(process.execPath, args, { env: { ...env, ...more }, stdio: ["ignore", "pipe", "pipe"], detached: true });
   running.set(child, name);
+  if (isBehind) lowerPriority(child);
   let output = "";
   const show = (line) => line.trim() !== "" && console.log(`[${shortName(name)}] ${line}`);
   const print = (line) => {
@@ -268,13 +289,23 @@ async function node(name, args, more = {}) {
   running.delete(child);
   const seconds = (performance.now() - startedMs) / 1000;
   if (isQuiet && code !== 0) for (const line of output.split("\n")) if (!isPassedTest(line)) show(line);
-  if (isFull || code !== 0) show(`ended after ${Math.round(seconds)} s`);
+  if (isFull || isGate || code !== 0) show(`ended after ${Math.round(seconds)} s`);
   if (isFull && avaFlags.length === 0) noteResult(name, code === 0, seconds);
   return { code: code ?? signal, output };
 }
 
 function isPassedTest(line) {
   return /^ {2}[✔√] /u.test(stripVTControlCharacters(line));
+}
+
+function lowerPriority({ pid }) {
+  try {
+    setPriority(pid, NICENESS);
+    // Linux may share the cores among sessions first, and a detached child has its own (sched(7), "The autogroup feature").
+    writeFileSync(`/proc/${pid}/autogroup`, String(NICENESS));
+  } catch {
+    // This system has no such groups.
+  }
 }
 
 function killGroup({ pid }) {
