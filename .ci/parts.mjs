@@ -17,8 +17,8 @@ export function beginWholeRun() {
   save();
 }
 
-export function hasPassed(name) {
-  return record.passed?.includes(name) === true;
+export function hasPassed(part) {
+  return contentsOf(part).every((one) => record.passed?.includes(one));
 }
 
 /** Zero if the part has never passed here. */
@@ -27,10 +27,16 @@ export function secondsOf(name) {
 }
 
 /** Saved at once, so that a run that is interrupted can be continued. */
-export function noteResult(name, isPassed, seconds) {
-  if (isPassed) record.seconds[name] = Math.round(seconds);
-  record.passed &&= [...record.passed.filter((one) => one !== name), ...(isPassed ? [name] : [])];
+export function noteResult(part, isPassed, seconds) {
+  if (isPassed) record.seconds[part.name] = Math.round(seconds);
+  const contents = contentsOf(part);
+  record.passed &&= [...record.passed.filter((one) => !contents.includes(one)), ...(isPassed ? contents : [])];
   save();
+}
+
+/** A group is remembered by its files, because a new test file changes all groups. */
+function contentsOf({ name, tests }) {
+  return tests?.map(({ file }) => file) ?? [name];
 }
 
 function save() {

@@ -66,11 +66,11 @@ const named = isWhole ? [] : [...new Set(paths.flatMap(testFilesAt))];
 const files = isWhole || isGate ? testFilesAt("test/") : named;
 const modules = await importsOf(files);
 const described = files.map((file) => describe(file, modules));
-const due = [...namedParts(), ...(isWhole || isGate ? tierParts() : [])].filter(({ name }) => isDue(name));
+const due = [...namedParts(), ...(isWhole || isGate ? tierParts() : [])].filter(isDue);
 const bundles = await bundleTests(due.map(({ tests }) => tests.map(({ file }) => file)));
 const parts = await withoutMissingTools(due.map((part, at) => ({ ...part, bundle: bundles[at] })));
 if (isQuiet) setInterval(showProgress, PROGRESS_EVERY_MS).unref();
-const steps = isWhole || isGate ? tierSteps().filter(({ name }) => isDue(name)) : [];
+const steps = isWhole || isGate ? tierSteps().filter(isDue) : [];
 const { alone = [], files: own = [], groups = [] } = Object.groupBy(parts, kindOf);
 // Steps and groups keep one core busy, and start hardly any processes. So they can use the time that other parts spend waiting.
 const fillers = [...steps, ...groups];
@@ -263,7 +263,8 @@ function abort(why) {
 }
 
 /** Prints the output as it comes, each line after the name. A quiet run prints it only after a failure, without the passed tests. */
-async function node({ name, args, more, isBehind }) {
+async function node(part) {
+  const { name, args, more, isBehind } = part;
   const startedMs = performance.now();
   // In its own process group, so that the nodes that it starts end with it.
   const child = spawn(process.execPath, args, { env: { ...env, ...more }, stdio: ["ignore", "pipe", "pipe"], detached: true });
@@ -290,7 +291,7 @@ async function node({ name, args, more, isBehind }) {
   const seconds = (performance.now() - startedMs) / 1000;
   if (isQuiet && code !== 0) for (const line of output.split("\n")) if (!isPassedTest(line)) show(line);
   if (isFull || isGate || code !== 0) show(`ended after ${Math.round(seconds)} s`);
-  if (isFull && avaFlags.length === 0) noteResult(name, code === 0, seconds);
+  if (isFull && avaFlags.length === 0) noteResult(part, code === 0, seconds);
   return { code: code ?? signal, output };
 }
 
