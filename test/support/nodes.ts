@@ -30,6 +30,7 @@ export async function startTimedNode(t: Teardown, options: Partial<ServeOptions>
   const node = await startNode({
     port: 0,
     peers: [],
+    quietMs: 0,
     log: logInto(lines),
     memory: (options.folder ?? options.storage) === undefined,
     ...options,

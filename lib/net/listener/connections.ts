@@ -76,6 +76,8 @@ class Connection implements Watched {
 
 export class Connections {
   readonly open = new Map<Socket, Connection>();
+  /** When the latest request began. */
+  lastRequestMs = -Infinity;
   #isShuttingDown = false;
 
   constructor(server: Server, deadlines: Deadlines) {
@@ -89,6 +91,7 @@ export class Connections {
 
   /** Call for each new request. */
   watch(outgoing: ServerResponse): void {
+    this.lastRequestMs = performance.now();
     this.open.get(outgoing.req.socket)?.add(outgoing, this.#isShuttingDown);
   }
 

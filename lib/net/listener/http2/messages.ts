@@ -21,6 +21,9 @@ const arrivals = new WeakMap<Http2Session | ServerHttp2Stream, { bytes: number }
 /** So a body that has stalled on a busy connection still ends, after half an hour. */
 const OTHERS_BYTES_MAX = 16 * 1024 * 1024;
 
+/** What a client may send of one body in a round trip. With the default of 64 KiB, 4 MB would take 12 s at a round trip of 200 ms. */
+export const STREAM_WINDOW_BYTES = 1024 * 1024;
+
 export class Http2Request extends Http2ServerRequest {
   /** Body bytes received so far. */
   bytesReceived = 0;
@@ -58,7 +61,8 @@ export class Http2Request extends Http2ServerRequest {
     this.#arrivals.bytes += bytes;
     const hasRoom = super.push(chunk, encoding);
     // Behind a full buffer, the stream fills its own and takes one more flow-control window, without telling us.
-    this.onBuffered?.(hasRoom || bytes === 0 ? bytes : bytes + this.readableHighWaterMark + constants.DEFAULT_SETTINGS_INITIAL_WINDOW_SIZE);
+    const toCome = Number(this.headers["content-length"] ?? Infinity) - this.bytesReceived;
+    this.onBuffered?.(hasRoom || bytes === 0 ? bytes : bytes + Math.min(toCome, this.readableHighWaterMark + STREAM_WINDOW_BYTES));
     return hasRoom;
   }
 }

@@ -9,7 +9,7 @@ import { isClientWrite } from "../../http/url.ts";
 import type { Admit, Refuse, Slots } from "../capacity.ts";
 import { TOOK_TOO_LONG, type Deadlines, type Wait, type Watched } from "../deadlines.ts";
 import type { OldRequests } from "../old-requests.ts";
-import { Http2Request, Http2Response } from "./messages.ts";
+import { Http2Request, Http2Response, STREAM_WINDOW_BYTES } from "./messages.ts";
 import { StreamPool } from "./stream-pool.ts";
 import { REQUESTS_BYTES_MAX, WaitingRequests } from "./waiting.ts";
 
@@ -132,7 +132,7 @@ export function createHttp2(options: Http2Options): Http2Server {
   const pool = new StreamPool(REQUESTS_BYTES_MAX);
   let isShuttingDown = false;
   const server = createServer({
-    settings: { enablePush: false },
+    settings: { enablePush: false, initialWindowSize: STREAM_WINDOW_BYTES },
     Http2ServerRequest: Http2Request,
     Http2ServerResponse: Http2Response,
   });

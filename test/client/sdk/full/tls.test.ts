@@ -3,17 +3,19 @@ import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { duplexPair } from "node:stream";
-import { createServer as createTlsServer } from "node:tls";
+import { createServer as createTlsServer, setDefaultCACertificates } from "node:tls";
 import { promisify } from "node:util";
 import test from "ava";
 import { status } from "../../../../cmd/commands/status.ts";
 import type { ClientError } from "../../../../lib/client/sdk/connect.ts";
 import { createHttp } from "../../../../lib/client/sdk/http.ts";
 import { runCommand } from "../../../cmd/terminal.ts";
+import { connectHttp2 } from "../../../support/http2.ts";
 import { ROOT } from "../../../support/launch.ts";
-import { startTestNode } from "../../../support/nodes.ts";
+import { startTestNode, until } from "../../../support/nodes.ts";
 import { connect, PATIENCE_MS } from "../../../support/patience.ts";
 import { serveDuring } from "../../../support/ports.ts";
+import { openProxy } from "../../../support/proxy.ts";
 import { certificatesFor } from "../../../support/secrets.ts";
 
 test("an unknown CA, another name and the wrong scheme each name their cure, and the cures work", async (t) => {
@@ -42,6 +44,32 @@ test("an unknown CA, another name and the wrong scheme each name their cure, and
     env: { ...process.env, NODE_EXTRA_CA_CERTS: tls.ca },
   });
   t.truthy(node.kv.get("k"));
+});
+
+test("a connection that has died silently fails one write, and the next takes a new one", async (t) => {
+  const tls = (await certificatesFor(t, ["localhost"])).paths("localhost");
+  setDefaultCACertificates([readFileSync(tls.ca, "utf8")]);
+  const proxy = await openProxy(t, (await startTestNode(t, { tls })).port);
+  const store = connect(`https://localhost:${proxy.port}`);
+  await store.put("k", 1);
+  await store.status();
+  const dead = proxy.connections;
+  for (const connection of dead) connection.fault = { kind: "silent" };
+  // The client aborts a request at its timeout in the same way.
+  for (const _ of dead) await t.throwsAsync(store.put("k", 2, { signal: AbortSignal.timeout(300) }), { name: "TimeoutError" });
+  await store.put("k", 3);
+  t.is(await store.get("k"), 3);
+});
+
+test("over HTTP/2, a body of 1 MB needs no round trip", async (t) => {
+  const node = await startTestNode(t);
+  const proxy = await openProxy(t, node.port);
+  const { request } = await connectHttp2(t, proxy.url);
+  await request("GET", "/livez");
+  proxy.begin({ kind: "drop responses" });
+  request("PUT", "/v1/kv/large", { body: new Uint8Array(1_000_000) }).catch(() => undefined);
+  await until("the value is stored", () => node.kv.get("large") !== undefined);
+  t.is(node.kv.get("large")!.value.length, 1_000_000);
 });
 
 test("plain bytes in place of the response leave the outcome unknown", async (t) => {
