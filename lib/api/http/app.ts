@@ -17,20 +17,22 @@ import { HttpError, httpErrorOf } from "../../net/http/errors.ts";
 import { refuseUnusedParameters } from "./io/unused.ts";
 import { errorResponse } from "./io/response.ts";
 import { UnreadBudget } from "./io/unread-budget.ts";
-import { createBodies } from "./io/body.ts";
+import type { PartHooks } from "./io/part-hooks.ts";
+import { createBodies, type Bodies } from "./io/body.ts";
 import { createOperatorRoutes, createPrimaryRoute, ifReady, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoutes, type PeerInbox } from "./peer/peer.ts";
 import { createRingPeerRoutes } from "./peer/ring.ts";
-import { createRouteMeters } from "./route-meters.ts";
-import { isV1, ROUTES, type Handlers, type BaseRoute, type Route, type RouteMatch } from "./routes.ts";
+import { runningOnce } from "./repetitions.ts";
+import { createRouteMeters, type MeterOf } from "./route-meters.ts";
+import { isV1, ROUTES, writesKeys, type Handlers, type BaseRoute, type Route, type RouteMatch } from "./routes.ts";
 import { createJoinRoute } from "./store/join.ts";
 import { createKeyRoutes } from "./store/key.ts";
 import { createStoreRoutes, type MergePairs } from "./store/store.ts";
 import type { OperationDeps } from "./v1/operation.ts";
 import type { OperationName, Operations } from "./v1/operations.ts";
 
-export interface AppDeps extends Omit<OperationDeps, "bodies"> {
+export interface AppDeps extends Omit<OperationDeps, "bodies" | "partHooks"> {
   readonly meter: Meter;
   readonly health: Health;
   readonly maintenance: Maintenance;
@@ -61,8 +63,11 @@ export interface StartupGate {
 
 export function createApp(deps: AppDeps): Hono<HttpEnv> {
   const { access, browsers, gate, ring, log } = deps;
-  const enter = createEntry(deps);
-  const handlerOf = bindRoutes(deps);
+  const meterOf = createRouteMeters(deps.meter);
+  const bodies = createBodies(deps.valueBytesMax);
+  const enter = createEntry(deps, meterOf);
+  const handlerOf = bindRoutes(deps, bodies, createPartHooks(deps, meterOf));
+  const once = runningOnce(bodies);
   const afterFirstPings: Middleware = (_c, next) => (gate.isOpen ? next() : gate.opened.then(next));
   const onlyIfReady = ifReady(() => (deps.stopping.aborted ? deps.health.notReady() : deps.health.recentlyNotReady()));
   const nameRun = ring.forwardsKeys ? undefined : withHeader("concord-run", randomBytes(6).toString("hex"));
@@ -74,6 +79,7 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
     access?.authorize(match),
     enter(match),
     parseUrl,
+    match.route !== undefined && writesKeys(match.route) ? once : undefined,
     match.route?.waits && onlyIfReady,
     match.route?.waits && afterFirstPings,
     match.route?.coversAll && markPartial(deps, match.route),
@@ -117,8 +123,7 @@ function markPartial({ isPartial, keyspace, primary }: AppDeps, { path }: Route)
 }
 
 /** Middleware for an admitted request: chooses its metrics, error format and budget, and reports it if it is rejected. */
-function createEntry({ meter, onRejected }: AppDeps): (match: RouteMatch) => Middleware {
-  const meterOf = createRouteMeters(meter);
+function createEntry({ onRejected }: AppDeps, meterOf: MeterOf): (match: RouteMatch) => Middleware {
   // Clients that do not read their values must not lock out peers and monitoring.
   const keysUnread = new UnreadBudget();
   const othersUnread = new UnreadBudget();
@@ -131,15 +136,32 @@ function createEntry({ meter, onRejected }: AppDeps): (match: RouteMatch) => Mid
       c.set("errorFormat", isDescribed || isV1(c.req.path) ? "problem" : errorField);
       c.set("unread", isAboutKeys ? keysUnread : othersUnread);
       await next();
-      if (isAboutKeys && c.error !== undefined && isRejection(c.res.status)) onRejected(rejectedRequest(c, route, c.error));
+      if (isAboutKeys && c.error !== undefined && isRejection(c.res.status))
+        onRejected(rejectedRequest(route, keyIn(c), c.res.status, c.error));
     };
   };
 }
 
+/** Does for each part of POST /v1/each what the middleware does for a request. */
+function createPartHooks({ access, meter, onRejected, log }: AppDeps, meterOf: MeterOf): PartHooks {
+  const rows = new Map(ROUTES.flatMap((route) => ("operation" in route ? [[route.operation as string, route] as const] : [])));
+  return {
+    writeDenial(c) {
+      const denial = access?.denialFor(c.env.incoming, "write");
+      return denial && new HttpError(denial.status, denial.problem);
+    },
+    explain: (error) => httpErrorOf(error) ?? unexpectedError(error as Error, log),
+    onEnd({ operation, key, status, seconds, error }) {
+      const route = rows.get(operation)!;
+      meter.count(meterOf(route, route.method, route.path), status, seconds);
+      if (error !== undefined && isRejection(status)) onRejected(rejectedRequest(route, key, status, error));
+    },
+  };
+}
+
 /** The handler of each row. The /v1 handlers and their schema library are loaded by the first request that needs them. */
-function bindRoutes(deps: AppDeps): (route: Route) => Handler {
+function bindRoutes(deps: AppDeps, bodies: Bodies, partHooks: PartHooks): (route: Route) => Handler {
   const { keyspace, log, about, events, ring } = deps;
-  const bodies = createBodies(deps.valueBytesMax);
   const { kv } = keyspace;
   const handlers: Handlers = {
     store: createStoreRoutes(deps.commands, deps.hash, deps.takePairs, bodies),
@@ -158,7 +180,7 @@ function bindRoutes(deps: AppDeps): (route: Route) => Handler {
   const load = async (): Promise<Operations> => {
     const { createOperations } = await import("./v1/operations.ts");
     const document = { routes: ROUTES, version: String(about()["version"]), needsToken: deps.access?.needsToken === true };
-    return (operations = createOperations({ ...deps, bodies }, document));
+    return (operations = createOperations({ ...deps, bodies, partHooks }, document));
   };
   const loadOnce = (): Promise<Operations> =>
     (loading ??= load().catch((error: unknown) => {
@@ -202,16 +224,14 @@ export interface RejectedRequest {
 
 const WHY_CHARS_MAX = 300;
 
-function rejectedRequest(c: HttpContext, { method, path }: Route, error: Error): RejectedRequest {
+function keyIn(c: HttpContext): string | undefined {
   // An invalid URL has no query, and no key.
   const query = c.get("query") as ReadonlyMap<string, string> | undefined;
-  const key = query && (keyOf(c) || query.get("key"));
-  return {
-    status: c.res.status,
-    route: `${method} ${path}`,
-    key: key?.slice(0, KEY_BYTES_MAX),
-    why: error.message.slice(0, WHY_CHARS_MAX),
-  };
+  return query && (keyOf(c) || query.get("key"));
+}
+
+function rejectedRequest({ method, path }: Route, key: string | undefined, status: number, error: Error): RejectedRequest {
+  return { status, route: `${method} ${path}`, key: key?.slice(0, KEY_BYTES_MAX), why: error.message.slice(0, WHY_CHARS_MAX) };
 }
 
 function unexpectedError(error: Error, log: Log): HttpError {

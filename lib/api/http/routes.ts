@@ -52,6 +52,8 @@ interface Common {
   readonly exposesNoData?: true;
   /** The response is endless or very large. It has its own metrics label, so that it does not distort other latencies. */
   readonly endless?: true;
+  /** It carries other requests, which may write. Each is authorized and counted by itself (io/part-hooks.ts). */
+  readonly hasParts?: true;
 }
 
 /** A route with a plain handler. Its errors are `{"error":…}` or `{"message":…}`. */
@@ -119,6 +121,7 @@ export const ROUTES: readonly Route[] = [
   { method: "DELETE", path: "/v1/kv",                 who: "writer", waits: true, readsBeforeWriting: true, operation: "removeMany" },
   { method: "POST",   path: "/v1/read",               who: "reader", waits: true, operation: "readMany" },
   { method: "POST",   path: "/v1/batch",              who: "writer", waits: true, operation: "batch" },
+  { method: "POST",   path: "/v1/each",               who: "reader", waits: true, hasParts: true, operation: "each" },
   { method: "GET",    path: "/v1/export",             who: "reader", waits: true, coversAll: true, operation: "export" },
   { method: "POST",   path: "/v1/import",             who: "writer", waits: true, readsBeforeWriting: true, operation: "import" },
   { method: "POST",   path: "/v1/kv/{key}/increment", who: "writer", waits: true, operation: "increment" },
@@ -168,6 +171,11 @@ export function requiredAccess({ route, routesOfPath }: RouteMatch, method: stri
 /** Such a request need not wait until earlier pipelined writes are durable. */
 export function onlyWrites({ route }: RouteMatch, method: string | undefined): boolean {
   return !isRead(method) && route?.who !== "reader" && route?.readsBeforeWriting !== true;
+}
+
+/** A client's request that changes keys, and has a short response. */
+export function writesKeys({ who, waits, endless, hasParts }: Route): boolean {
+  return waits === true && endless !== true && (who === "writer" || hasParts === true);
 }
 
 function isRead(method: string | undefined): boolean {

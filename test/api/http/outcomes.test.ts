@@ -28,7 +28,8 @@ function failingStorage(): Storage {
 const startFailing = (t: ExecutionContext) => startTestNode(t, { storage: failingStorage() });
 
 test("the listener and the route table agree on what a client's write is", (t) => {
-  for (const { method, path, who } of ROUTES) t.is(isClientWrite(method, `${path}?a=b`), who.endsWith("writer"), `${method} ${path}`);
+  for (const { method, path, who, hasParts = false } of ROUTES)
+    t.is(isClientWrite(method, `${path}?a=b`), who.endsWith("writer") || hasParts, `${method} ${path}`);
 });
 
 test("a write during which the disk fails has an unknown outcome in every protocol, and the next one is refused", async (t) => {

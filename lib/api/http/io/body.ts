@@ -175,7 +175,7 @@ function broken(): HttpError {
   return closing(400, "the connection broke before the body was complete");
 }
 
-function tooLarge(bytesMax: number): HttpError {
+export function tooLarge(bytesMax: number): HttpError {
   return closing(413, `the body is larger than ${bytesMax} bytes`);
 }
 

@@ -4,7 +4,7 @@ import { UNREAD_BYTES_MAX } from "../../../core/interface/reply-budget.ts";
 import { HttpError, RETRY } from "../../../net/http/errors.ts";
 
 /** Smaller bodies are bounded well enough by the number of connections. */
-const LARGE_BYTES = 16 * 1024;
+export const LARGE_BYTES = 16 * 1024;
 
 type Outgoing = Pick<ServerResponse, "destroyed"> & Pick<NodeJS.EventEmitter, "once">;
 

@@ -23,8 +23,7 @@ export function unknownName(kind: string, name: string, known: readonly string[]
   return new HttpError(400, `the ${kind} ${JSON.stringify(shown)} is unknown here; ${fix}`, { field: shown });
 }
 
-export function refuseUnusedHeaders(c: HttpContext, isUsed: (name: string) => boolean): void {
-  const { headers } = c.env.incoming;
+export function refuseUnusedHeaders(headers: Readonly<Record<string, unknown>>, isUsed: (name: string) => boolean): void {
   const unused = MEANINGFUL_HEADERS.find((name) => headers[name] !== undefined && !isUsed(name));
   if (unused === undefined) return;
   const fix = "remove it, or use PUT or DELETE /v1/kv/<key>, or the fields of an operation in /v1/batch";
@@ -37,5 +36,5 @@ export function refuseUnusedParameters(c: HttpContext, takes: readonly string[])
   if (query.has("db")) throw new HttpError(400, 'this route has only database 0; remove "db", or use the routes under /v1');
   if (!isWrite(c)) return;
   for (const name of query.keys()) if (!takes.includes(name)) throw unknownName("parameter", name, takes);
-  refuseUnusedHeaders(c, (name) => name === "concord-token" && takes.includes("token"));
+  refuseUnusedHeaders(c.env.incoming.headers, (name) => name === "concord-token" && takes.includes("token"));
 }

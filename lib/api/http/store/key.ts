@@ -34,7 +34,7 @@ export function createKeyRoutes(store: Store, bodies: Bodies) {
           ttlMs: ttlMsIn(c),
           condition: { kind: "absent" },
         } as const;
-        await submitWrite(keyspace, c, [operation], writeOptions(c));
+        await submitWrite(keyspace, c.env, [operation], writeOptions(c));
       } catch (error) {
         if (error instanceof ConcordError && error.code === "condition-failed") throw new HttpError(409, `key ${key} already exists`);
         throw error;
@@ -56,7 +56,7 @@ export function createKeyRoutes(store: Store, bodies: Bodies) {
     async remove(c) {
       const key = keyOf(c);
       checkKey(key, 414);
-      const { changed } = await submitWrite(keyspace, c, [{ kind: "delete", key, token: tokenIn(c) }], writeOptions(c));
+      const { changed } = await submitWrite(keyspace, c.env, [{ kind: "delete", key, token: tokenIn(c) }], writeOptions(c));
       if (changed[0] !== true) throw missing(key);
       return json(c, { message: "key deleted successfully" });
     },

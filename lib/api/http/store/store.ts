@@ -63,7 +63,7 @@ export function createStoreRoutes(store: Store, hash: () => string | Promise<str
       }
       const [operation] = operations as [Put];
       // A property after a spread would give each operation its own hidden class in V8, which costs a twentieth of the request.
-      const { copies, tokens } = await submitWrite(keyspace, c, [{ token, ...operation }], options);
+      const { copies, tokens } = await submitWrite(keyspace, c.env, [{ token, ...operation }], options);
       return json(c, { key: operation.key, stored: true, copies, token: tokens[0] });
     },
 
@@ -81,7 +81,7 @@ export function createStoreRoutes(store: Store, hash: () => string | Promise<str
     async removeKey(c) {
       const key = await keyIn(c, bodies);
       const operation = { kind: "delete", key, token: tokenIn(c) } as const;
-      const { changed, copies, tokens } = await submitWrite(keyspace, c, [operation], writeOptions(c));
+      const { changed, copies, tokens } = await submitWrite(keyspace, c.env, [operation], writeOptions(c));
       if (changed[0] !== true) return json(c, NOT_FOUND, 404);
       return json(c, { key, deleted: true, copies, token: tokens[0] });
     },
@@ -115,7 +115,7 @@ async function writePairs(keyspace: Keyspace, all: readonly KeyOperation[], opti
     const some = all.slice(from, from + BATCH_PAIRS_MAX);
     const write = (copies: number) =>
       from + some.length === all.length
-        ? submitWrite(keyspace, c, some, { copies, isLoose: true })
+        ? submitWrite(keyspace, c.env, some, { copies, isLoose: true })
         : keyspace.write(some, { copies, isLoose: true, client: c.env.client });
     await bulk.add(some.length, options.copies, write).catch((error: unknown) => {
       // A ring may store any part of a batch.

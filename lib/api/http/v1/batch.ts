@@ -103,7 +103,7 @@ export function createBatch({ keyspace, commands, bodies }: OperationDeps): Oper
         const mayContinue = operations.length === OPERATIONS_MAX;
         commands.onBulkDeletion?.({ client: c.env.client, kind: "batch", scope: query.scope, database, keys, mayContinue });
       };
-      const receipt = await submitWrite(keyspace, c, stored, { copies: query.w }).catch((error: unknown) => {
+      const receipt = await submitWrite(keyspace, c.env, stored, { copies: query.w }).catch((error: unknown) => {
         if (error instanceof ConcordError) report((at) => error.code === "too-few-copies" || at < error.stored);
         throw blameOperation(error, (at) => `operations[${at}]`);
       });

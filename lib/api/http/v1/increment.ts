@@ -2,10 +2,10 @@
 import * as v from "valibot";
 import { validateJson } from "../../../core/json/json.ts";
 import { HttpError, httpErrorOf } from "../../../net/http/errors.ts";
-import { json } from "../io/response.ts";
 import { submitWrite } from "../io/submit-write.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
+import { createKeyOperation, jsonReply, type KeyRoute } from "./key-route.ts";
+import { parse, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { db, storedKey } from "./types/databases.ts";
 
@@ -24,8 +24,8 @@ const responseSchema = v.object({
 /** The body contains one number. */
 const BODY_BYTES_MAX = 1024;
 
-export function createIncrement({ keyspace, bodies }: OperationDeps): Operation {
-  return createOperation({
+export function createIncrement({ keyspace, bodies }: OperationDeps): KeyRoute {
+  return createKeyOperation(bodies, {
     summary: "Adds to a number",
     description:
       "Concurrent increments on all nodes add up. The key must be missing or hold a whole number. A retry after a lost " +
@@ -37,18 +37,18 @@ export function createIncrement({ keyspace, bodies }: OperationDeps): Operation 
     responses: { 200: { description: "Added.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 412, 413, 503, 504, 507],
     example: `curl localhost:8001/v1/kv/visits/increment -d '{"by":1}'`,
-    async handle(c, { key, query, headers }) {
-      const by = byIn(Buffer.from(await bodies.bytes(c, BODY_BYTES_MAX)).toString("utf8"));
+    async handle(writer, { key, query, headers }) {
+      const by = byIn(Buffer.from(await writer.body(BODY_BYTES_MAX)).toString("utf8"));
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       const operation = { kind: "increment", key: storedKey(query.db, key), by, ttlMs: query.ttl, condition } as const;
-      const receipt = await submitWrite(keyspace, c, [operation], { copies: query.w, withValues: true }).catch((error: unknown) => {
+      const receipt = await submitWrite(keyspace, writer, [operation], { copies: query.w, withValues: true }).catch((error: unknown) => {
         throw httpErrorOf(error)?.details.kind === "invalid" ? httpErrorOf(error, { hint: NOT_A_NUMBER_HINT }) : error;
       });
       const value = receipt.values![0];
       const number = value === undefined ? undefined : (JSON.parse(Buffer.from(value.value).toString("utf8")) as unknown);
       const token = value?.token ?? receipt.tokens[0]!;
       const etag = value === undefined ? undefined : etagOf(value.tag);
-      return json(c, { key, value: number, copies: receipt.copies, token, etag }, 200, { "concord-token": token });
+      return jsonReply(JSON.stringify({ key, value: number, copies: receipt.copies, token, etag }), 200, { "concord-token": token });
     },
   });
 }

@@ -8,6 +8,7 @@ import { createConflicts } from "./conflicts.ts";
 import { createCount } from "./count.ts";
 import { DOCS_HEADERS, renderDocs } from "./openapi/docs.ts";
 import { createEvents } from "./events.ts";
+import { createEach } from "./bulk/each.ts";
 import { createExport } from "./bulk/export.ts";
 import { createImport } from "./bulk/import.ts";
 import { createIncrement } from "./increment.ts";
@@ -44,10 +45,10 @@ export interface DocumentDeps {
 }
 
 function createKeyAndClusterOperations(deps: OperationDeps) {
+  const onOneKey = { read: createRead(deps), ...createWrites(deps), increment: createIncrement(deps) };
   return {
-    read: createRead(deps),
-    ...createWrites(deps),
-    increment: createIncrement(deps),
+    ...onOneKey,
+    each: createEach(deps, onOneKey),
     readMembers: createReadMembers(deps),
     changeMembers: createChangeMembers(deps),
     list: createList(deps),

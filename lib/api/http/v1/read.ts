@@ -3,10 +3,10 @@ import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
 import type { KeyType } from "../../commands/values.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { json, respond } from "../io/response.ts";
-import { isLargeCollection, respondWithKey } from "../io/parts.ts";
+import { isLargeCollection, respondWithKey, type Answer } from "../io/parts.ts";
 import { etagOf, matchesTag } from "./conditions.ts";
-import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
+import { createKeyOperation, jsonReply, responseOf, type KeyReply, type KeyRoute } from "./key-route.ts";
+import type { OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { db, storedKey } from "./types/databases.ts";
 import { exactField, expiresIn, mediaTypeOf } from "../io/value.ts";
@@ -59,8 +59,8 @@ const siblingList = v.object({
   siblings: v.array(sibling),
 });
 
-export function createRead({ keyspace, commands }: OperationDeps): Operation {
-  return createOperation({
+export function createRead({ keyspace, commands, bodies }: OperationDeps): KeyRoute {
+  return createKeyOperation(bodies, {
     summary: "Reads a value",
     description:
       "Returns the bytes as they were written, with their media type. If the key has concurrent values, its merge policy picks one or merges them; under the siblings policy the status is 300. With a " +
@@ -88,12 +88,12 @@ export function createRead({ keyspace, commands }: OperationDeps): Operation {
     },
     errorStatuses: [404, 412, 503],
     example: "curl -i localhost:8001/v1/kv/hello",
-    async handle(c, { key, query, headers }) {
+    async handle(_client, { key, query, headers }) {
       const seen = query.token ?? headers["concord-token"];
       const stored = storedKey(query.db, key);
       const reading = keyspace.reader([stored], { copies: query.r, tokens: [seen], withSiblings: true });
       const kv = reading instanceof Promise ? await reading : reading;
-      return respondWithKey(c, commands, stored, kv.get(stored), (value) => {
+      const answerTo = (value: KvValue | undefined): KeyReply | Exclude<Answer, Response> => {
         if (value === undefined) throw new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
         const typeOf = (one: KvValue): KeyType => commands.values.typeOf(stored, one);
         const metadata = headersOf(value, typeOf(value));
@@ -102,15 +102,26 @@ export function createRead({ keyspace, commands }: OperationDeps): Operation {
         if (ifMatch !== undefined && !matchesTag(ifMatch, value.tag)) {
           throw new HttpError(412, "the key's ETag does not match If-Match", { field: "if-match", headers: metadata });
         }
-        if (matchesTag(headers["if-none-match"], value.tag)) return c.body(null, 304, metadata);
+        if (matchesTag(headers["if-none-match"], value.tag)) return { status: 304, headers: metadata, body: "" };
         if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
           const list = siblingsText(kv.siblings(stored), query.types ? typeOf : undefined);
           const about = { key, ...aboutConflict(value) };
-          return json(c, `${JSON.stringify(about).slice(0, -1)},"siblings":[${list}]}`, 300, { ...metadata, "concord-token": about.token });
+          return jsonReply(`${JSON.stringify(about).slice(0, -1)},"siblings":[${list}]}`, 300, {
+            ...metadata,
+            "concord-token": about.token,
+          });
         }
         if (isLargeCollection(value)) return { parts: [value.collection!], headers: { ...metadata, ...SANDBOX_HEADERS } };
-        return respond(c, value.value, 200, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
-      });
+        return { status: 200, headers: { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) }, body: value.value };
+      };
+      const found = kv.get(stored);
+      const first = answerTo(found);
+      if ("body" in first) return first;
+      return (c) =>
+        respondWithKey(c, commands, stored, found, (value) => {
+          const answer = answerTo(value);
+          return "body" in answer ? responseOf(c, answer) : answer;
+        });
     },
   });
 }

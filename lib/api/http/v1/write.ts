@@ -6,14 +6,12 @@ import type { CollectionWrite } from "../../../core/interface/collections.ts";
 import type { KvReceipt } from "../../../core/interface/kv.ts";
 import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
-import type { HttpContext } from "../io/context.ts";
 import { blameOperation, CLOSE, HttpError, httpErrorOf } from "../../../net/http/errors.ts";
-import { json } from "../io/response.ts";
 import { submitWrite } from "../io/submit-write.ts";
 import { BODY_BYTES_MAX } from "../../../net/http/limits.ts";
-import { hasBody } from "../io/body.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
+import { createKeyOperation, jsonReply, type Caller, type KeyReply, type KeyRoute } from "./key-route.ts";
+import type { OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { db, storedKey } from "./types/databases.ts";
 import { putAfterRead } from "./types/typed-put.ts";
@@ -56,10 +54,10 @@ function partsOf(changed: string | undefined, value: Uint8Array): Pick<Put, "par
   return { parts, changedParts: changed === "any" ? undefined : changed === "none" ? [] : changed.split(",").map(Number) };
 }
 
-export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "remove" | "touch", Operation>> {
+export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "remove" | "touch", KeyRoute>> {
   const { keyspace, bodies, commands } = deps;
   const needsJson = (key: string): boolean => !["latest", "siblings", "agreed"].includes(commands.values.policyOf(key));
-  const put = createOperation({
+  const put = createKeyOperation(bodies, {
     summary: "Writes a value",
     description:
       "Stores any bytes with any media type. application/json is validated, and is what the base protocol calls a value. With a Concord-Token, " +
@@ -81,47 +79,47 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
     responses: { 200: stored },
     errorStatuses: [400, 409, 412, 413, 503, 504, 507],
     example: `curl -X PUT localhost:8001/v1/kv/hello -H 'Content-Type: application/json' -d '"world"'`,
-    async handle(c, { key, query, headers }) {
+    async handle(caller, { key, query, headers }) {
       const { type } = query;
       const given = type === undefined || type === "string" ? contentTypeOf(headers["content-type"]) : "";
       const contentType = given === CURL_TYPE && type === undefined && needsJson(storedKey(query.db, key)) ? "" : given;
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       // The size limit applies to the content of JSON, without its quotes and escapes (lib/core/json/text.ts).
-      const sent = await bodies.bytes(c, contentType === "" ? BODY_BYTES_MAX : bodies.valueBytesMax);
+      const sent = await caller.body(contentType === "" ? BODY_BYTES_MAX : bodies.valueBytesMax);
       const value = contentType === "" ? withoutBom(sent) : sent;
       checkUtf8(contentType, value);
       const token = query.token ?? headers["concord-token"];
       const parts = partsOf(headers["concord-changed"], value);
       const keepsTtl = query.ttl === "keep";
       const operation: Put = { kind: "put", ...parts, key, value, contentType, token, ttlMs: keepsTtl ? undefined : query.ttl, condition };
-      if (type === undefined && !keepsTtl) return write(keyspace, operation, query, c);
+      if (type === undefined && !keepsTtl) return write(keyspace, operation, query, caller);
       if (type !== undefined && parts !== undefined)
         throw new HttpError(400, "Concord-Changed implies the type, so type must be omitted", { field: "type" });
-      return respondTo(keyspace, operation, query, c, (inDb) =>
-        putAfterRead(deps, inDb, { type, keepsTtl }, { copies: query.w, client: c.env.client }),
+      return respondTo(keyspace, operation, query, (inDb) =>
+        putAfterRead(deps, inDb, { type, keepsTtl }, { copies: query.w, client: caller.client }),
       );
     },
   });
 
-  const remove = createOperation({
+  const remove = createKeyOperation(bodies, {
     summary: "Deletes a key",
     query: { db, w: v.optional(schemas.w, "1"), token: v.optional(schemas.token), lost: v.optional(onlyLost, "false") },
     headers: writeHeaders,
     responses: { 200: deleted },
     errorStatuses: [404, 412, 503, 504, 507],
     example: "curl -X DELETE localhost:8001/v1/kv/hello",
-    handle(c, { key, query, headers }) {
-      rejectBody(c);
+    handle(caller, { key, query, headers }) {
+      rejectBody(caller);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       const token = query.token ?? headers["concord-token"];
-      if (!query.lost) return write(keyspace, { kind: "delete", key, token, condition }, query, c);
+      if (!query.lost) return write(keyspace, { kind: "delete", key, token, condition }, query, caller);
       if ((token ?? condition) !== undefined)
         throw new HttpError(400, '"lost" takes no token and no condition; remove them', { field: "lost" });
-      return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query, c);
+      return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query, caller);
     },
   });
 
-  const touch = createOperation({
+  const touch = createKeyOperation(bodies, {
     summary: "Sets when a key expires",
     description: "The key's values, including siblings, stay unchanged and expire ttl seconds from now. ttl=none removes the expiry.",
     query: { db, ttl: schemas.touchTtl, w: v.optional(schemas.w, "1") },
@@ -129,10 +127,10 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
     responses: { 200: stored },
     errorStatuses: [404, 412, 503, 504, 507],
     example: "curl -X POST 'localhost:8001/v1/kv/hello/touch?ttl=30'",
-    handle(c, { key, query, headers }) {
-      rejectBody(c);
+    handle(caller, { key, query, headers }) {
+      rejectBody(caller);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      return write(keyspace, { kind: "touch", key, ttlMs: query.ttl === "none" ? undefined : query.ttl, condition }, query, c);
+      return write(keyspace, { kind: "touch", key, ttlMs: query.ttl === "none" ? undefined : query.ttl, condition }, query, caller);
     },
   });
   return { write: put, remove, touch };
@@ -143,8 +141,8 @@ interface WriteQuery {
   readonly w: number;
 }
 
-function write(keyspace: Keyspace, operation: KeyOperation, query: WriteQuery, c: HttpContext): Promise<Response> {
-  return respondTo(keyspace, operation, query, c, (inDb) => submitWrite(keyspace, c, [inDb], { copies: query.w }));
+function write(keyspace: Keyspace, operation: KeyOperation, query: WriteQuery, caller: Caller): Promise<KeyReply> {
+  return respondTo(keyspace, operation, query, (inDb) => submitWrite(keyspace, caller, [inDb], { copies: query.w }));
 }
 
 /** `submit` gets the operation with its key in the requested database. */
@@ -152,9 +150,8 @@ async function respondTo<Op extends KeyOperation>(
   keyspace: Keyspace,
   operation: Op,
   query: WriteQuery,
-  c: HttpContext,
   submit: (inDb: Op) => Promise<KvReceipt>,
-): Promise<Response> {
+): Promise<KeyReply> {
   const { kind, key, condition } = operation;
   const inDb = query.db === 0 ? operation : { ...operation, key: storedKey(query.db, key) };
   const receipt = await submit(inDb).catch(async (error: unknown) => {
@@ -166,7 +163,10 @@ async function respondTo<Op extends KeyOperation>(
   if (receipt.changed[0] !== true) throw kind === "members" ? nothingLost(key) : missing(key);
   const token = receipt.tokens[0]!;
   const etag = kind === "put" || kind === "touch" ? etagOf(receipt.tags[0]!) : undefined;
-  return json(c, { key, copies: receipt.copies, token, etag }, 200, { "concord-token": token, ...(etag !== undefined && { etag }) });
+  return jsonReply(JSON.stringify({ key, copies: receipt.copies, token, etag }), 200, {
+    "concord-token": token,
+    ...(etag !== undefined && { etag }),
+  });
 }
 
 function nothingLost(key: string): HttpError {
@@ -184,8 +184,8 @@ function fieldOf(condition: Condition | undefined): string | undefined {
 }
 
 /** A body here means that the client intended something else. Throws HttpError. */
-function rejectBody(c: HttpContext): void {
-  if (!hasBody(c.env.incoming)) return;
+function rejectBody({ hasBody }: Caller): void {
+  if (!hasBody) return;
   const hint = "Put the key in the path and the options in the query.";
   throw new HttpError(400, "this request must not have a body", { field: "body", hint, headers: CLOSE });
 }

@@ -81,7 +81,7 @@ export function createRemoveMany({ keyspace, commands, stopping }: OperationDeps
           const deletes = page.entries.map(({ key }) => ({ kind: "delete", key }) as const);
           const receipt = await bulk.add(deletes.length, w, (copies) =>
             after === undefined
-              ? submitWrite(keyspace, c, deletes, { copies, isLoose: true })
+              ? submitWrite(keyspace, c.env, deletes, { copies, isLoose: true })
               : keyspace.write(deletes, { copies, isLoose: true, client: c.env.client }),
           );
           deleted += receipt?.changed.filter(Boolean).length ?? deletes.length;
