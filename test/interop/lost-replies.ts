@@ -67,8 +67,8 @@ export interface Outcome {
 }
 
 /**
- * The two nodes are no peers, so each one's copy shows what it has applied. A browser may resend a write, so there only `mayBeStored` must
- * hold. Resolves with the counts.
+ * The two nodes are no peers, so each one's copy shows what it has applied. A browser cannot tell that a write was not
+ * sent, so there every error has `mayBeStored`. Resolves with the counts.
  */
 export async function countEffects(t: Teardown, run: (target: Target) => Promise<Outcome[]>, { isBrowser = false } = {}): Promise<string> {
   const faults: Record<string, () => unknown> = {};
@@ -112,7 +112,7 @@ export async function countEffects(t: Teardown, run: (target: Target) => Promise
   };
   const text = JSON.stringify(counts);
   assert.deepEqual([counts.lostReplies, counts.storedThoughDenied, counts.acknowledgedButMissing], [12, 0, 0], text);
-  if (isBrowser) assert.equal(counts.notStored, 0, text);
+  if (isBrowser) assert.deepEqual([counts.resent, counts.notStored], [0, 0], text);
   else assert.ok(counts.resent === 0 && counts.notStored > 0 && counts.failedOver > 0, text);
   return text;
 }

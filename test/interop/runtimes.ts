@@ -68,7 +68,10 @@ export const section: Section = {
           { name, run: withTeardown((t) => runScript(t, command)) },
           { name: `${name}: no write counts twice, or after mayBeStored: false`, run: withTeardown((t) => loseReplies(t, command, print)) },
         ]),
-        { name: "Chromium: every failed write has mayBeStored", run: withTeardown((t) => loseRepliesInBrowser(t, print)) },
+        {
+          name: "Chromium: no write counts twice, and every failed write has mayBeStored",
+          run: withTeardown((t) => loseRepliesInBrowser(t, print)),
+        },
         { name: "Next.js builds without a node, and serves", run: withTeardown(runNext) },
         { name: "Vite builds a page, which runs in Chromium", run: withTeardown(runVite) },
       ],

@@ -2,15 +2,16 @@
  * A Keyv storage adapter: `new Keyv({ store: new KeyvConcord("http://localhost:8001") })`. It does not import Keyv.
  *
  * All keys are stored under a prefix, so `clear` only removes keys written through Keyv. Expiry uses the node's time to live, so it applies
- * to every client.
+ * to every client. The adapter has the contracts of two versions:
  *
- * Keyv 5 prefixes keys with the namespace, but leaves clearing a namespace to the store. Keyv 6 does both, unless the store has `hasMany`.
- * Do not add that method: Keyv 6 would then assume that the store handles namespaces, and would mix their keys.
+ *            the key `k` in `ns`         without a namespace   expiry       deleteMany returns
+ *   Keyv 5   `ns:k`, prefixed by Keyv    `keyv:k`              a duration   one boolean
+ *   Keyv 6   `ns::k`, prefixed here      `::k`                 a time       one for each key
  */
 import { connect } from "../sdk/connect.ts";
 import { checkOptionNames } from "../sdk/connection.ts";
 import type { ConnectOptions } from "../sdk/types.ts";
-import { nameOf, readValues, removeAll, removeKeys, writeValues, type AdaptedClient } from "./shared.ts";
+import { createNaming, readValues, removeAll, removeKeys, writeValues, type AdaptedClient } from "./shared.ts";
 
 export interface KeyvConcordOptions {
   /** Prepended to every key. Default: `"keyv/"`. */
@@ -20,21 +21,28 @@ export interface KeyvConcordOptions {
 interface KeyvEntry {
   readonly key: string;
   readonly value: unknown;
-  readonly ttl?: number;
+  /** From Keyv 5. */
+  readonly ttl?: number | undefined;
+  /** From Keyv 6. */
+  readonly expires?: number | undefined;
 }
 
 const AMBIGUOUS_NAMESPACE =
   "several namespaces share this store, and Keyv does not say which one to clear: call store.clear(namespace), or give each Keyv its own KeyvConcord";
 
+const SHARED_IN_KEYV_6 =
+  "several namespaces share this store, and Keyv 6 does not say which one is calling: give each Keyv its own KeyvConcord, which may share a connection";
+
 export class KeyvConcord {
-  /** Keyv reads the store's settings from here. */
+  /** Keyv 5 reads the store's settings from here. */
   readonly opts: Record<string, unknown>;
-  /** The number of Keyv instances that use this store. Each one calls `on("error")` once. */
-  #keyvs = 0;
-  readonly #namespaces = new Set<string | undefined>();
+  /** The namespace of each Keyv that uses this store. A Keyv calls `on("error")` once, and then sets its namespace if it has one. */
+  readonly #namespaces: (string | undefined)[] = [];
   #namespace: string | undefined;
+  #isKeyv6 = false;
   readonly #store: AdaptedClient;
   readonly #prefix: string;
+  readonly #naming = createNaming();
 
   /** Accepts a base URL, the options for `connect`, or an existing connection. */
   constructor(store: string | ConnectOptions | AdaptedClient, options: KeyvConcordOptions = {}) {
@@ -46,90 +54,115 @@ export class KeyvConcord {
     this.opts = { prefix, url: "concord", dialect: "redis" };
   }
 
-  /** Set by Keyv, which also prefixes the keys with it. */
+  /** Only Keyv 6 reads this, when it takes the store. Nothing else tells the versions apart. Its type is not imported. */
+  get capabilities(): never {
+    this.#isKeyv6 = true;
+    return { compatible: true, store: "keyvStorage", expires: true } as never;
+  }
+
+  /** Set by Keyv. */
   get namespace(): string | undefined {
     return this.#namespace;
   }
 
   set namespace(namespace: string | undefined) {
     this.#namespace = namespace;
-    this.#namespaces.add(namespace);
+    this.#namespaces.splice(-1, 1, namespace);
   }
 
   /** Never emits events. Errors occur only during calls, which reject. */
   on(event: string, _listener: (...values: never[]) => void): this {
-    if (event === "error") this.#keyvs++;
+    if (event === "error") this.#namespaces.push(this.#namespaces.length === 0 ? this.#namespace : undefined);
     return this;
   }
 
   async get<Value>(key: string): Promise<Value | undefined> {
-    return (await this.#store.get(await this.#nameOf(key))) as Value | undefined;
+    return this.#withNames([key], ([name]) => this.#store.get(name!)) as Promise<Value | undefined>;
   }
 
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
-    return (await readValues(this.#store, await this.#namesOf(keys))) as (Value | undefined)[];
+    return this.#withNames(keys, (names) => readValues(this.#store, names)) as Promise<(Value | undefined)[]>;
   }
 
-  async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
-    await this.#store.put(await this.#nameOf(key), value, { ttlMs: ttl });
+  async set(key: string, value: unknown, expiry?: number): Promise<boolean> {
+    const ttlMs = this.#isKeyv6 ? msUntil(expiry) : expiry;
+    await this.#withNames([key], ([name]) => this.#store.put(name!, value, { ttlMs }));
     return true;
   }
 
-  async setMany(entries: readonly KeyvEntry[]): Promise<void> {
-    const names = await this.#namesOf(entries.map(({ key }) => key));
-    await writeValues(
-      this.#store,
-      entries.map(({ value, ttl }, i) => ({ key: names[i]!, value, ttlMs: ttl })),
+  async setMany(entries: readonly KeyvEntry[]): Promise<undefined> {
+    const keys = entries.map(({ key }) => key);
+    const puts = entries.map(({ value, ttl, expires }) => ({ value, ttlMs: this.#isKeyv6 ? msUntil(expires) : ttl }));
+    await this.#withNames(keys, (names) =>
+      writeValues(
+        this.#store,
+        names.map((key, at) => ({ key, ...puts[at]! })),
+      ),
     );
   }
 
   async delete(key: string): Promise<boolean> {
-    return this.#store.delete(await this.#nameOf(key));
+    return this.#withNames([key], ([name]) => this.#store.delete(name!));
   }
 
-  /** Returns false if none of the keys existed. */
-  async deleteMany(keys: string[]): Promise<boolean> {
-    return (await removeKeys(this.#store, await this.#namesOf(keys))) > 0;
+  /** For Keyv 6, whether each key existed. For Keyv 5, whether any did. */
+  async deleteMany(keys: string[]): Promise<never> {
+    const remove = async (names: readonly string[]): Promise<boolean | boolean[]> =>
+      this.#isKeyv6 ? Promise.all(names.map((name) => this.#store.delete(name))) : (await removeKeys(this.#store, names)) > 0;
+    return this.#withNames(keys, remove) as Promise<never>;
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.#store.read(await this.#nameOf(key))) !== undefined;
+    return (await this.get(key)) !== undefined;
+  }
+
+  async hasMany(keys: string[]): Promise<boolean[]> {
+    return (await this.getMany(keys)).map((value) => value !== undefined);
   }
 
   /**
    * Deletes all keys in the given namespace. Default: the namespace of the Keyv that uses this store.
    *
-   * Throws if several Keyv 5 instances with different namespaces share the store, because Keyv does not say which one is calling. The error
-   * is also logged to the console, since Keyv passes it only to "error" listeners and most applications have none.
+   * Throws if several Keyv instances with different namespaces share the store. The error is also logged to the console, since Keyv 5
+   * passes it only to "error" listeners and most applications have none.
    */
   async clear(namespace?: string): Promise<void> {
-    if (namespace === undefined && this.#keyvs > 1 && this.#namespaces.size > 1) {
+    if (namespace === undefined && !this.#isKeyv6 && this.#isShared) {
       // eslint-disable-next-line no-console -- Keyv would swallow the error
       console.error(`KeyvConcord: nothing was cleared: ${AMBIGUOUS_NAMESPACE}`);
       throw new Error(AMBIGUOUS_NAMESPACE);
     }
-    await removeAll(this.#store, this.#prefix + this.#inNamespace(namespace ?? this.namespace));
+    await removeAll(this.#store, this.#prefixOf(namespace ?? this.#namespace));
   }
 
-  async *iterator<Value>(namespace?: string): AsyncGenerator<[string, Value | undefined], void> {
-    for await (const { key, value } of this.#store.list<Value>({ prefix: this.#prefix + this.#inNamespace(namespace) })) {
-      yield [key.slice(this.#prefix.length), value];
-    }
+  async *iterator<Value>(namespace = this.#namespace): AsyncGenerator<[string, Value | undefined], void> {
+    const prefix = this.#prefixOf(namespace);
+    const { length } = this.#isKeyv6 ? prefix : this.#prefix;
+    for await (const { key, value } of this.#store.list<Value>({ prefix })) yield [key.slice(length), value];
   }
 
   async disconnect(): Promise<void> {
     // Nothing to do: the global fetch manages its own connections.
   }
 
-  #nameOf(key: string): Promise<string> {
-    return nameOf(this.#prefix + key);
+  get #isShared(): boolean {
+    return this.#namespaces.some((namespace) => namespace !== this.#namespaces[0]);
   }
 
-  #namesOf(keys: readonly string[]): Promise<string[]> {
-    return Promise.all(keys.map((key) => this.#nameOf(key)));
+  #withNames<T>(keys: readonly string[], use: (names: readonly string[]) => Promise<T>): Promise<T> {
+    const prefix = this.#isKeyv6 ? this.#prefixOf(this.#namespace) : this.#prefix;
+    const prefixed = keys.map((key) => prefix + key);
+    return this.#naming(prefixed, use);
   }
 
-  #inNamespace(namespace: string | undefined): string {
-    return namespace === undefined || namespace === "" ? "" : `${namespace}:`;
+  #prefixOf(namespace = ""): string {
+    if (!this.#isKeyv6) return namespace === "" ? this.#prefix : `${this.#prefix}${namespace}:`;
+    if (this.#isShared) throw new Error(SHARED_IN_KEYV_6);
+    return `${this.#prefix}${namespace}::`;
   }
+}
+
+/** A node takes no time to live that has passed. Keyv itself hides such a value meanwhile. */
+function msUntil(expires: number | undefined): number | undefined {
+  return expires === undefined ? undefined : Math.max(1, expires - Date.now());
 }

@@ -54,16 +54,37 @@ const BYTES_MAX = 1_024;
 /** At up to four bytes per character, this leaves space for the hash. */
 const HEAD_CHARS = 200;
 
+/** Calls `use` with the stored names of the keys. */
+export type Naming = <T>(keys: readonly string[], use: (names: readonly string[]) => Promise<T>) => Promise<T>;
+
+/** Hashing a long key is asynchronous. Later calls wait for it, so that all reach the client in their order. */
+export function createNaming(): Naming {
+  let last: Promise<unknown> | undefined;
+  return (keys, use) => {
+    if (last === undefined && keys.every(fits)) return use(keys);
+    const named = Promise.all([Promise.all(keys.map(nameOf)), last]);
+    const result = named.then(([names]) => use(names));
+    const forget = (): void => {
+      if (last === started) last = undefined;
+    };
+    const started = named.then(forget, forget);
+    last = started;
+    return result;
+  };
+}
+
+function fits(key: string): boolean {
+  // One UTF-16 code unit takes at most three bytes in UTF-8.
+  return key.length * 3 <= BYTES_MAX || new TextEncoder().encode(key).length <= BYTES_MAX;
+}
+
 /**
  * Returns the stored name for a key. Keyv and unstorage allow keys of any length, so a long key is shortened to its beginning plus a hash.
  * Keeping the beginning preserves prefixes and namespaces. Listings return the shortened name, which maps to the same value.
  */
-export async function nameOf(key: string): Promise<string> {
-  // One UTF-16 code unit takes at most three bytes in UTF-8.
-  if (key.length * 3 <= BYTES_MAX) return key;
-  const bytes = new TextEncoder().encode(key);
-  if (bytes.length <= BYTES_MAX) return key;
-  const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", bytes));
+async function nameOf(key: string): Promise<string> {
+  if (fits(key)) return key;
+  const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(key)));
   const text = Array.from(hash, (byte) => byte.toString(16).padStart(2, "0")).join("");
   return `${[...key.slice(0, 2 * HEAD_CHARS)].slice(0, HEAD_CHARS).join("")}…sha256-${text}`;
 }

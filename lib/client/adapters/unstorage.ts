@@ -6,8 +6,9 @@
  */
 import { connect } from "../sdk/connect.ts";
 import { checkOptionNames, CONNECT_OPTIONS } from "../sdk/connection.ts";
-import type { ConnectOptions, LiveWatchOptions } from "../sdk/types.ts";
-import { nameOf, readValues, removeAll, type AdaptedClient } from "./shared.ts";
+import type { Connection, ConnectOptions } from "../sdk/types.ts";
+import { bytesIn } from "../sdk/value.ts";
+import { createNaming, readValues, removeAll, type AdaptedClient } from "./shared.ts";
 
 export type ConcordDriverOptions = (ConnectOptions | { readonly store: AdaptedClient }) & {
   /** Prepended to every key. Default: `"unstorage/"`. */
@@ -36,32 +37,38 @@ export function concordDriver(options: ConcordDriverOptions) {
   checkOptionNames("concordDriver", options, ["prefix", "ttl", "driver", ...("store" in options ? ["store"] : CONNECT_OPTIONS)]);
   const { prefix = "unstorage/", ttl: usualTtl = 0, driver: _driver, ...target } = options;
   const store: AdaptedClient = "store" in target ? target.store : connect(target);
+  const naming = createNaming();
+  const withName = <T>(key: string, use: (name: string) => Promise<T>): Promise<T> => naming([prefix + key], ([name]) => use(name!));
+  const read = (key: string) => withName(key, (name) => store.read(name));
   const put = async (key: string, value: unknown, contentType: string | undefined, { ttl = usualTtl }: ItemOptions = {}): Promise<void> => {
     const expiry = ttl === 0 ? {} : { ttlMs: ttl * 1000 };
-    await store.put(await nameOf(prefix + key), value, { ...expiry, ...(contentType === undefined ? {} : { contentType }) });
+    await withName(key, (name) => store.put(name, value, { ...expiry, ...(contentType === undefined ? {} : { contentType }) }));
   };
   return {
     name: "concord",
     flags: { ttl: true },
     options,
     getInstance: () => store,
-    hasItem: async (key: string): Promise<boolean> => (await store.read(await nameOf(prefix + key))) !== undefined,
+    hasItem: async (key: string): Promise<boolean> => (await read(key)) !== undefined,
     async getItem(key: string): Promise<Value> {
-      return itemOf(await store.get(await nameOf(prefix + key)));
+      return itemOf((await read(key))?.value);
     },
     async getItems(items: readonly { readonly key: string }[]): Promise<{ key: string; value: Value }[]> {
-      const values = await readValues(store, await Promise.all(items.map(({ key }) => nameOf(prefix + key))));
+      const values = await naming(
+        items.map(({ key }) => prefix + key),
+        (names) => readValues(store, names),
+      );
       return items.map(({ key }, i) => ({ key, value: itemOf(values[i]) }));
     },
-    getItemRaw: async (key: string): Promise<unknown> => (await store.get(await nameOf(prefix + key))) ?? null,
+    getItemRaw: async (key: string): Promise<unknown> => (await read(key))?.value ?? null,
     setItem: (key: string, value: string, itemOptions?: ItemOptions): Promise<void> => put(key, value, TEXT, itemOptions),
     setItemRaw: (key: string, value: unknown, itemOptions?: ItemOptions): Promise<void> =>
-      put(key, value, typeof value === "string" ? TEXT : undefined, itemOptions),
+      put(key, bytesIn(value) ?? value, typeof value === "string" ? TEXT : undefined, itemOptions),
     async removeItem(key: string): Promise<void> {
-      await store.delete(await nameOf(prefix + key));
+      await withName(key, (name) => store.delete(name));
     },
     async getMeta(key: string): Promise<{ readonly ttl?: number; readonly etag: string } | null> {
-      const found = await store.read(await nameOf(prefix + key));
+      const found = await read(key);
       if (found === undefined) return null;
       const { etag, expiresInMs } = found;
       return expiresInMs === undefined ? { etag } : { etag, ttl: expiresInMs / 1000 };
@@ -73,21 +80,42 @@ export function concordDriver(options: ConcordDriverOptions) {
     },
     clear: (base = ""): Promise<void> => removeAll(store, prefix + base),
     dispose: (): void => undefined,
-    /** unstorage has no equivalent of `reset`, so missed changes are not reported. */
-    async watch(callback: (event: "update" | "remove", key: string) => unknown): Promise<() => void> {
-      const watching: LiveWatchOptions = { prefix, retryDenied: true };
-      const watch = store.watch(watching);
-      await watch.opened;
-      const forwardChanges = async (): Promise<void> => {
-        for await (const change of watch) {
-          if (change.kind !== "reset") callback(change.kind === "put" ? "update" : "remove", change.key.slice(prefix.length));
-        }
-      };
-      // unstorage offers no way to report a permanent failure.
-      forwardChanges().catch(() => undefined);
-      return () => watch.close();
-    },
+    watch: (callback: OnChange): Promise<() => void> => watchItems(store, prefix, callback),
   };
+}
+
+type OnChange = (event: "update" | "remove", key: string) => unknown;
+
+/** unstorage has no equivalent of `reset`. So this keeps each key's version token, and after a reset reports the keys that differ. */
+function watchItems(store: AdaptedClient, prefix: string, callback: OnChange): Promise<() => void> {
+  const watch = (store as Connection).watch({ prefix, initial: true });
+  const tokens = new Map<string, string>();
+  /** During a listing after a reset: the known keys that it has not reported. */
+  let unlisted = new Set<string>();
+  let hasLoaded = false;
+  const note = (key: string, token: string | undefined): void => {
+    const isNews = tokens.get(key) !== token;
+    unlisted.delete(key);
+    if (token === undefined) tokens.delete(key);
+    else tokens.set(key, token);
+    if (isNews && hasLoaded) callback(token === undefined ? "remove" : "update", key.slice(prefix.length));
+  };
+  return new Promise((resolve, reject) => {
+    const stop = (): void => watch.close();
+    const follow = async (): Promise<void> => {
+      for await (const event of watch) {
+        if (event.kind === "reset") unlisted = new Set(tokens.keys());
+        else if (event.kind !== "caught-up") note(event.key, event.kind === "put" ? event.token : undefined);
+        else {
+          for (const key of unlisted) note(key, undefined);
+          hasLoaded = true;
+          resolve(stop);
+        }
+      }
+    };
+    // unstorage offers no way to report a later failure.
+    follow().then(() => resolve(stop), reject);
+  });
 }
 
 // eslint-disable-next-line import/no-default-export -- Nitro mounts a driver by its module's name, and calls the default export

@@ -8,15 +8,20 @@
 import { ClientError } from "./error.ts";
 import { parseJsonReply, type NodeRequest, type Reply } from "./node-request.ts";
 import { listKeys } from "./list.ts";
-import { createBatch, coalesceReads, createMany, createReadMany, staleError, readInSession } from "./many.ts";
+import { createBatch, createMany, createReadMany, encodeOperation, staleError, readInSession } from "./many.ts";
 import type { KeyType } from "./member-types.ts";
-import type { Attempt, Nodes } from "./nodes.ts";
+import type { Nodes } from "./nodes.ts";
+import { AT_ONCE } from "./order.ts";
+import type { Turn } from "./queue.ts";
 import type { SessionMemory } from "./session.ts";
 import type {
+  BatchOperation,
+  BatchResult,
   Calls,
   ConditionOptions,
   Found,
   Incremented,
+  IncrementOperation,
   IncrementOptions,
   ManyCalls,
   RangeOptions,
@@ -25,7 +30,7 @@ import type {
   Receipt,
   WriteOptions,
 } from "./types.ts";
-import { encodeKey, needsKeyInBody, jsonOf, queryOf } from "./value.ts";
+import { encodeKey, needsKeyInBody, queryOf, utf8Text } from "./value.ts";
 import { createWatch } from "./watch.ts";
 import { BoundedMap } from "../../core/bounded-map.ts";
 
@@ -34,60 +39,51 @@ type Headers = Record<string, string>;
 /** For calls that are built on `put`. `keepsTtl` replaces `ttlMs`, except for a key that must be sent in a batch. */
 export type PutWithHeaders = PutOptions & { readonly headers?: Headers; readonly keepsTtl?: boolean };
 
-export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Calls<Record<string, unknown>> & ManyCalls {
+/**
+ * A method encodes its arguments before it waits for its turn, because the caller may then change them. It throws if they are invalid
+ * (connection.ts makes that a rejection): as an async function, each waiting write would take a third more memory.
+ */
+export function createCalls(nodes: Nodes, memory: SessionMemory | undefined, order = AT_ONCE): Calls<Record<string, unknown>> & ManyCalls {
   const unconfirmed = createUnconfirmed();
-  const inOrder = <T>(key: string, work: () => Promise<T>): Promise<T> => (memory === undefined ? work() : memory.inOrder([key], work));
-
-  const readOne = (key: string, options: ReadOptions = {}): Promise<Found<unknown> | undefined> =>
-    inOrder(key, async () => {
-      const { copies, signal } = options;
-      const seen = memory?.seenOf(key);
-      const headers = tokenHeader(options.token ?? seen?.token);
-      const path = pathOf(key, "", { r: copies });
-      const check = (reply: Reply): ClientError | undefined => (seen?.gone === true ? checkStale(reply, seen.token) : undefined);
-      const reply = await nodes.request({ kind: "read", request: { method: "GET", path, headers, signal, accepted: [200, 404] }, check });
-      if (isMissing(reply)) {
-        memory?.sawMissing(key);
-        return undefined;
-      }
-      const found = foundIn(nodes, reply);
-      memory?.saw(key, found.token);
-      return found;
-    });
-
   const batch = createBatch(nodes, memory);
   const readMany = createReadMany(nodes);
-  const readCoalesced = coalesceReads((key, signal) => readOne(key, { signal }), readMany);
-  const read = async (key: string, options: ReadOptions = {}): Promise<Found<unknown> | undefined> => {
-    const { copies = 1, token, signal } = options;
+
+  const readNow = async (key: string, options: ReadOptions): Promise<Found<unknown> | undefined> => {
     if (needsKeyInBody(key)) return (await readInSession(readMany, memory, [key], options)).get(key);
-    return memory === undefined && copies === 1 && token === undefined ? readCoalesced(key, signal) : readOne(key, options);
+    const { copies, signal } = options;
+    const seen = memory?.seenOf(key);
+    const headers = tokenHeader(options.token ?? seen?.token);
+    const path = pathOf(key, "", { r: copies });
+    const check = (reply: Reply): ClientError | undefined => (seen?.gone === true ? checkStale(reply, seen.token) : undefined);
+    const reply = await nodes.request({ kind: "read", request: { method: "GET", path, headers, signal, accepted: [200, 404] }, check });
+    if (isMissing(reply)) {
+      memory?.sawMissing(key);
+      return undefined;
+    }
+    const found = foundIn(nodes, reply);
+    memory?.saw(key, found.token);
+    return found;
   };
 
+  const read = (key: string, options: ReadOptions = {}) => order.run([key], "read", options.signal, () => readNow(key, options));
+
   /** Sends a single-key write and records its token in the session. Returns undefined if the key does not exist. */
-  const write = (
-    key: string,
-    options: PutOptions,
-    make: (headers: Headers) => Omit<Attempt, "kind" | "before">,
-  ): Promise<Reply | undefined> =>
-    inOrder(key, async () => {
-      const token = options.token ?? memory?.seenOf(key)?.token;
-      const sendsToken = options.token !== undefined || (!isConditional(options) && options.type === undefined);
-      const headers = { ...conditionHeaders(options), ...(sendsToken ? tokenHeader(token) : {}) };
-      const attempt = make(headers);
-      const repeatable = attempt.request.method === "DELETE" && "concord-token" in headers && !isConditional(options);
-      const before =
-        "concord-token" in (attempt.request.headers ?? {}) || token === undefined ? undefined : catchUpRequest(key, token, options.signal);
-      const send = (request: NodeRequest): Promise<Reply> =>
-        nodes.request({ ...attempt, request, kind: repeatable ? "repeatable write" : "write", before });
-      // A touch and an increment take no token.
-      const tracksRetries = isConditional(options) && options.token === undefined && attempt.request.method !== "POST";
-      const reply = await (tracksRetries ? unconfirmed.confirm(key, attempt.request, send) : send(attempt.request)).catch(
-        (error: unknown) => {
-          if (error instanceof ClientError && error.token !== undefined) memory?.saw(key, error.token);
-          throw error;
-        },
-      );
+  const writeNow = async (key: string, options: PutOptions, given: KeyWrite, turn: Turn | undefined): Promise<Reply | undefined> => {
+    const { method, path, body } = given;
+    const { signal } = options;
+    const token = options.token ?? memory?.seenOf(key)?.token;
+    // A touch and an increment take no token.
+    const takesToken = method !== "POST";
+    const sendsToken = takesToken && (options.token !== undefined || (!isConditional(options) && options.type === undefined));
+    const headers = { ...conditionHeaders(options), ...(sendsToken && tokenHeader(token)), ...given.headers };
+    const request = { method, path, headers, body, signal, turn, accepted: body === undefined ? [200, 404] : [200] };
+    const kind = method === "DELETE" && "concord-token" in headers && !isConditional(options) ? "repeatable write" : "write";
+    const before = sendsToken || token === undefined ? undefined : catchUpRequest(key, token, signal);
+    const send = (sent: NodeRequest): Promise<Reply> =>
+      nodes.request({ request: sent, kind, before, waitsForCopies: needsCopies(options) });
+    const tracksRetries = takesToken && isConditional(options) && options.token === undefined;
+    try {
+      const reply = await (tracksRetries ? unconfirmed.confirm(key, request, send) : send(request));
       if (isMissing(reply)) {
         memory?.sawMissing(key);
         return undefined;
@@ -95,78 +91,84 @@ export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Ca
       const newToken = reply.headers.get("concord-token");
       if (newToken !== null) memory?.saw(key, newToken);
       return reply;
+    } catch (error) {
+      if (error instanceof ClientError && error.token !== undefined) memory?.saw(key, error.token);
+      throw error;
+    }
+  };
+
+  const write = <T>(key: string, options: PutOptions, given: KeyWrite, resultOf: (reply: Reply | undefined) => T): Promise<T> =>
+    order.run([key], isPlain(options) ? "plain write" : "other", options.signal, (turn) =>
+      writeNow(key, options, given, turn).then(resultOf),
+    );
+
+  /** For a key that no URL can name. */
+  const writeInBatch = (operation: BatchOperation, options: WriteOptions): Promise<BatchResult> => {
+    const encoded = encodeOperation(operation, nodes.codec);
+    return order.run([operation.key], "other", options.signal, async () => (await batch([encoded], options))[0]!);
+  };
+
+  const incrementInBatch = (operation: IncrementOperation, options: IncrementOptions): Promise<Incremented> =>
+    order.run([operation.key], "other", options.signal, async () => {
+      const { key, token, etag } = (await batch([encodeOperation(operation, nodes.codec)], options))[0]!;
+      const value = (await readNow(key, options))?.value;
+      return { key, value: value === undefined ? undefined : Number(value), copies: options.copies ?? 1, token, etag };
     });
 
   return {
     get: async (key: string, options?: ReadOptions) => (await read(key, options))?.value as never,
     read: read as never,
-    async put(key, value, options: PutWithHeaders = {}) {
+    put(key, value, options: PutWithHeaders = NO_OPTIONS) {
       // A batch cannot name a type, so such a key is refused below.
       if (needsKeyInBody(key) && options.type === undefined) {
-        const [written] = await batch([{ ...options, op: "put", key, value }], options);
-        return { copies: options.copies ?? 1, etag: undefined, ...written! };
+        const written = writeInBatch({ ...options, op: "put", key, value }, options);
+        return written.then((result) => ({ copies: options.copies ?? 1, etag: undefined, ...result }));
       }
       const { contentType, body } = nodes.codec.encode(value, options.contentType);
-      const path = pathOf(key, "", {
-        w: options.copies,
-        ttl: options.keepsTtl === true ? "keep" : secondsOf(options.ttlMs),
-        type: options.type,
-      });
-      const request = (headers: Headers): NodeRequest => ({
-        method: "PUT",
-        path,
-        headers: { ...headers, ...options.headers, "content-type": contentType },
-        body,
-        signal: options.signal,
-        accepted: [200],
-      });
-      const reply = await write(key, options, (headers) => ({ request: request(headers), waitsForCopies: needsCopies(options) }));
-      return parseJsonReply(reply!) as Receipt;
+      const ttl = options.keepsTtl === true ? "keep" : secondsOf(options.ttlMs);
+      const path = pathOf(key, "", { w: options.copies, ttl, type: options.type });
+      const headers = { "content-type": contentType, ...options.headers };
+      return write(key, options, { method: "PUT", path, headers, body }, receiptIn);
     },
-    async delete(key, options = {}) {
-      if (needsKeyInBody(key)) return (await batch([{ ...options, op: "delete", key }], options))[0]!.changed;
-      const path = pathOf(key, "", { w: options.copies });
-      const request = (headers: Headers): NodeRequest => ({
-        method: "DELETE",
-        path,
-        headers,
-        signal: options.signal,
-        accepted: [200, 404],
-      });
-      return (await write(key, options, (headers) => ({ request: request(headers), waitsForCopies: needsCopies(options) }))) !== undefined;
+    delete(key, options = NO_OPTIONS) {
+      if (needsKeyInBody(key)) return writeInBatch({ ...options, op: "delete", key }, options).then(({ changed }) => changed);
+      return write(key, options, { method: "DELETE", path: pathOf(key, "", { w: options.copies }) }, Boolean);
     },
-    async touch(key, ttlMs, options: ConditionOptions = {}) {
-      if (needsKeyInBody(key)) return (await batch([{ ...options, op: "touch", key, ttlMs }], options))[0]!.changed;
+    touch(key, ttlMs, options: ConditionOptions = NO_OPTIONS) {
+      if (needsKeyInBody(key)) return writeInBatch({ ...options, op: "touch", key, ttlMs }, options).then(({ changed }) => changed);
       const path = pathOf(key, "/touch", { ttl: secondsOf(ttlMs) ?? "none", w: options.copies });
-      const headers = conditionHeaders(options);
-      const request = { method: "POST", path, headers, signal: options.signal, accepted: [200, 404] } as const;
-      return (await write(key, options, () => ({ request, waitsForCopies: needsCopies(options) }))) !== undefined;
+      return write(key, options, { method: "POST", path }, Boolean);
     },
-    async increment(key, by = 1, options: IncrementOptions = {}): Promise<Incremented> {
+    increment(key, by = 1, options: IncrementOptions = NO_OPTIONS) {
       if (!Number.isFinite(by)) throw new ClientError("invalid", `cannot increment by ${by}; give a finite number`);
-      if (needsKeyInBody(key)) {
-        const [added] = await batch([{ ...options, op: "increment", key, by }], options);
-        const value = (await read(key, options))?.value;
-        return {
-          key,
-          value: value === undefined ? undefined : Number(value),
-          copies: options.copies ?? 1,
-          token: added!.token,
-          etag: added!.etag,
-        };
-      }
+      if (needsKeyInBody(key)) return incrementInBatch({ ...options, op: "increment", key, by }, options);
       const path = pathOf(key, "/increment", { ttl: secondsOf(options.ttlMs), w: options.copies });
-      const headers = { ...conditionHeaders(options), "content-type": "application/json" };
-      const request = { method: "POST", path, headers, body: jsonOf({ by }), signal: options.signal, accepted: [200] } as const;
-      const reply = await write(key, options, () => ({ request, waitsForCopies: needsCopies(options) }));
-      const result = parseJsonReply(reply!) as Omit<Incremented, "value" | "etag" | "token">;
-      return { value: undefined, etag: undefined, ...result, token: reply!.headers.get("concord-token") ?? undefined };
+      return write(key, options, { method: "POST", path, headers: JSON_HEADERS, body: `{"by":${by}}` }, incrementedIn);
     },
-    batch,
-    ...createMany({ nodes, memory, readMany, batch }),
+    ...createMany({ nodes, memory, order, readMany, batch }),
     list: (options?: RangeOptions) => listKeys(nodes, options) as never,
     watch: createWatch(nodes),
   };
+}
+
+type KeyWrite = Pick<NodeRequest, "method" | "path" | "headers" | "body">;
+
+const JSON_HEADERS = { "content-type": "application/json" };
+
+const NO_OPTIONS = {};
+
+function incrementedIn(reply: Reply | undefined): Incremented {
+  const result = parseJsonReply(reply!) as Omit<Incremented, "value" | "etag" | "token">;
+  return { value: undefined, etag: undefined, ...result, token: reply!.headers.get("concord-token") ?? undefined };
+}
+
+function receiptIn(reply: Reply | undefined): Receipt {
+  return parseJsonReply(reply!) as Receipt;
+}
+
+/** Whether the node decides the write in one step, and the client sends it at most once. */
+function isPlain(options: PutOptions): boolean {
+  return !isConditional(options) && !needsCopies(options) && options.token === undefined && options.type === undefined;
 }
 
 /** `If-None-Match: *` suppresses the value. HEAD would too, but its error responses have no body. */
@@ -212,7 +214,7 @@ function needsCopies({ copies = 1 }: WriteOptions): boolean {
 /** True for a node's "key not found". Any other 404 means that the server does not know the route, and throws `not-a-node`. */
 export function isMissing({ status, node, bytes }: Reply): boolean {
   if (status !== 404) return false;
-  const text = new TextDecoder().decode(bytes);
+  const text = utf8Text(bytes);
   if (text.includes('"/docs#key-not-found"')) return true;
   throw new ClientError("not-a-node", `the server at ${node} is not a Concord node`, { status, node });
 }

@@ -2,6 +2,7 @@
 import { areSameBytes } from "./calls.ts";
 import { parseJsonReply, type NodeRequest, type Reply } from "./node-request.ts";
 import type { Nodes } from "./nodes.ts";
+import type { Order } from "./order.ts";
 import { withOriginalParts } from "./original-parts.ts";
 import { timeLeft } from "./parts.ts";
 import type { Calls, Conflict, ConflictCalls, DatabasesOptions, Prefixed, Receipt, Sibling } from "./types.ts";
@@ -33,6 +34,7 @@ interface Page {
 export function createConflictCalls(
   nodes: Nodes,
   store: Pick<Calls<Record<string, unknown>>, "put">,
+  order: Order,
 ): ConflictCalls<Record<string, unknown>> {
   const readAll = (key: string, signal: AbortSignal | undefined): Promise<Reply> => {
     const headers = { "content-type": "application/json" };
@@ -47,8 +49,9 @@ export function createConflictCalls(
     const [entry] = entries;
     return entry?.values && siblingSetOf(entry, entry.values, codec);
   };
-  return {
-    siblings: async (key, { signal } = {}) => (conflictIn(key, await readAll(key, signal), nodes.codec)?.siblings ?? []) as never,
+  const calls: ConflictCalls<Record<string, unknown>> = {
+    siblings: (key, { signal } = {}) =>
+      order.run([key], "read", signal, async () => (conflictIn(key, await readAll(key, signal), nodes.codec)?.siblings ?? []) as never),
     async *conflicts({ prefix = "", allDatabases, signal }: Prefixed<DatabasesOptions, string> = {}) {
       let cursor: string | undefined;
       do {
@@ -83,6 +86,11 @@ export function createConflictCalls(
         last = JSON.stringify(first.contested);
       }
     },
+  };
+  return {
+    ...calls,
+    resolve: (key, choose, options) =>
+      order.update(key, options?.signal, (invoke) => calls.resolve(key, (...given) => invoke(() => choose(...given)), options)),
   };
 }
 

@@ -4,6 +4,7 @@ import { ClientError } from "./error.ts";
 import { parseJsonReply } from "./node-request.ts";
 import type { Member, MemberCalls, MemberPage, MembersChanged } from "./member-types.ts";
 import type { Nodes } from "./nodes.ts";
+import type { Order } from "./order.ts";
 import { encodeKey, jsonOf, queryOf } from "./value.ts";
 
 const PAGE_MEMBERS = 1_000;
@@ -20,10 +21,12 @@ interface WirePage extends Pick<MemberPage, "type" | "count" | "cursor" | "etag"
   readonly expiresIn?: number;
 }
 
-export function createMemberCalls(nodes: Nodes): MemberCalls {
+export function createMemberCalls(nodes: Nodes, order: Order): MemberCalls {
   const memberPage: MemberCalls["memberPage"] = async (key, { limit, cursor: after, reverse, match, signal } = {}) => {
     const path = `/v1/collections/${encodeKey(key)}${queryOf({ limit, cursor: after, reverse, match })}`;
-    const reply = await nodes.request({ kind: "read", request: { method: "GET", path, signal, accepted: [200, 404] } });
+    const reply = await order.run([key], "read", signal, () =>
+      nodes.request({ kind: "read", request: { method: "GET", path, signal, accepted: [200, 404] } }),
+    );
     if (isMissing(reply)) return undefined;
     const { type, count, members, cursor, etag, token, siblings = 1, expiresIn } = parseJsonReply(reply) as WirePage;
     return { type, count, members: members.map(fromWire), cursor, etag, token, siblings, expiresInMs: expiresIn && expiresIn * 1000 };
@@ -44,7 +47,7 @@ export function createMemberCalls(nodes: Nodes): MemberCalls {
       const path = `/v1/collections/${encodeKey(key)}${queryOf({ w: copies })}`;
       const body = jsonOf({ ...changes, set: changes.set?.map(toWire) });
       const request = { method: "POST", path, headers: { "content-type": "application/json" }, body, signal, accepted: [200] } as const;
-      const reply = await nodes.request({ kind: "write", request, waitsForCopies: copies > 1 });
+      const reply = await order.run([key], "other", signal, () => nodes.request({ kind: "write", request, waitsForCopies: copies > 1 }));
       const { count, added, removed, ids } = parseJsonReply(reply) as MembersChanged;
       return { count, added, removed, ...(ids && { ids }) };
     },

@@ -6,31 +6,16 @@
  */
 import { isHandshakeError, TLS_REASONS, tlsCureFor } from "../../net/auth/tls-reason.ts";
 import { ClientError, parseErrorResponse } from "./error.ts";
-import { createRequestLimiter, type RequestLimiter } from "./request-limiter.ts";
+import { REPLIES_TYPE } from "./envelope.ts";
+import type { NodeRequest, Reply } from "./request-types.ts";
 import { isBrowser } from "./runtime.ts";
+import { Sender, type Send } from "./sender.ts";
 import { onAbort } from "./signals.ts";
-import type { ValueCodec } from "./value.ts";
+import { joinBytes, utf8Text, type ValueCodec } from "./value.ts";
+
+export type { NodeRequest, Reply };
 
 export type Fetch = (input: string, init: RequestInit) => Promise<Response>;
-
-export interface NodeRequest {
-  readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
-  /** Includes the query string. */
-  readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string | Uint8Array<ArrayBuffer>;
-  readonly signal?: AbortSignal | undefined;
-  /** The expected statuses. Any other status is thrown as an error. */
-  readonly accepted: readonly number[];
-}
-
-export interface Reply {
-  readonly node: string;
-  readonly status: number;
-  /** Header names must be in lower case. */
-  readonly headers: Pick<Headers, "get">;
-  readonly bytes: Uint8Array<ArrayBuffer>;
-}
 
 export interface Transport {
   readonly fetch: Fetch;
@@ -43,19 +28,14 @@ const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Rejects with a ClientError, with the signal's reason, or with an error of `fetch` that is not the network's. */
 export async function exchange(transport: Transport, node: string, request: NodeRequest): Promise<Reply> {
-  const reply = await limiterOf(transport, node).pass(request.signal, () =>
-    withDeadline(request.signal, transport.timeoutMs, node, async (signal) => {
-      const response = await send(transport, node, request, signal);
-      return { node, status: response.status, headers: response.headers, bytes: await readAll(response, node) };
-    }),
-  );
+  const reply = await senderOf(transport, node).request(request);
   if (request.accepted.includes(reply.status)) return reply;
   throw parseErrorResponse(node, reply.status, new TextDecoder().decode(reply.bytes), reply.headers.get("concord-token") ?? undefined);
 }
 
 /** Parses a JSON response. Pass the codec if it contains values. Throws `not-a-node` for anything else, such as a proxy's error page. */
 export function parseJsonReply({ node, status, bytes }: Reply, codec?: ValueCodec): unknown {
-  const text = new TextDecoder().decode(bytes);
+  const text = utf8Text(bytes);
   try {
     return codec === undefined ? (JSON.parse(text) as unknown) : codec.parse(text);
   } catch (cause) {
@@ -63,15 +43,25 @@ export function parseJsonReply({ node, status, bytes }: Reply, codec?: ValueCode
   }
 }
 
-/** One limiter per client and node. */
-const limiters = new WeakMap<Transport, Map<string, RequestLimiter>>();
+/** One sender per client and node. */
+const senders = new WeakMap<Transport, Map<string, Sender>>();
 
-function limiterOf(transport: Transport, node: string): RequestLimiter {
-  const byNode = limiters.get(transport) ?? new Map<string, RequestLimiter>();
-  limiters.set(transport, byNode);
-  const limiter = byNode.get(node) ?? createRequestLimiter(node);
-  byNode.set(node, limiter);
-  return limiter;
+function senderOf(transport: Transport, node: string): Sender {
+  const byNode = senders.get(transport) ?? senders.set(transport, new Map()).get(transport)!;
+  return byNode.get(node) ?? byNode.set(node, new Sender(node, sendingTo(transport, node))).get(node)!;
+}
+
+function sendingTo(transport: Transport, node: string): Send {
+  return (request, onChunk) =>
+    withDeadline(request.signal, transport.timeoutMs, node, async (signal) => {
+      const response = await send(transport, node, request, signal);
+      const { status, headers } = response;
+      if (onChunk === undefined || status !== 200) return { node, status, headers, bytes: await readAll(response, node) };
+      const hasReplies = headers.get("content-type") === REPLIES_TYPE;
+      await readChunks(response, node, hasReplies ? onChunk : () => undefined);
+      if (!hasReplies) throw new ClientError("not-a-node", `the server at ${node} is not a Concord node`, { status, node });
+      return { node, status, headers, bytes: new Uint8Array(0) };
+    });
 }
 
 export interface Stream {
@@ -109,7 +99,7 @@ function send(
   const bearer = token === undefined ? {} : { authorization: `Bearer ${token}` };
   return fetch(`${node}${path}`, {
     method,
-    headers: { ...headers, ...bearer, ...pathCheck(path) },
+    headers: { ...headers, ...bearer, ...pathCheck(path), ...requestId(method) },
     body: body ?? null,
     signal,
     // Nodes never redirect, and following a redirect could leak the token.
@@ -120,10 +110,14 @@ function send(
   });
 }
 
+/** A browser resends a request when its connection breaks, and a page cannot prevent that. By this id, the node runs it only once. */
+function requestId(method: NodeRequest["method"]): Record<string, string> {
+  if (method === "GET" || method === "HEAD" || !isBrowser()) return {};
+  return { "concord-request-id": crypto.getRandomValues(new Uint32Array(4)).join("-") };
+}
+
 /** Some proxies decode a path, and then merge its slashes and resolve its dots. The node refuses a path that differs from this header. */
 function pathCheck(target: string): Record<string, string> {
-  // From another origin, a browser would need the node's consent to the header, which no release gives.
-  if (isBrowser()) return {};
   const path = target.split("?", 1)[0]!;
   return /\/(?:\/|\.\.?(?:\/|$))/.test(path.replaceAll("%2F", "/")) ? { "concord-path": path } : {};
 }
@@ -160,20 +154,18 @@ async function withDeadline<T>(
 
 async function readAll(response: Response, node: string): Promise<Uint8Array<ArrayBuffer>> {
   const chunks: Uint8Array[] = [];
+  await readChunks(response, node, (chunk) => chunks.push(chunk));
+  return joinBytes(chunks);
+}
+
+async function readChunks(response: Response, node: string, onChunk: (chunk: Uint8Array) => void): Promise<void> {
   let size = 0;
   for await (const chunk of readBody(response)) {
     size += chunk.length;
     if (size > RESPONSE_BYTES_MAX)
       throw new ClientError("not-a-node", `the response from ${node} exceeds ${RESPONSE_BYTES_MAX} bytes`, { node });
-    chunks.push(chunk);
+    onChunk(chunk);
   }
-  const bytes = new Uint8Array(size);
-  let at = 0;
-  for (const chunk of chunks) {
-    bytes.set(chunk, at);
-    at += chunk.length;
-  }
-  return bytes;
 }
 
 async function* chunksOf(response: Response, idleTimeoutMs: number, controller: AbortController): AsyncGenerator<Uint8Array> {

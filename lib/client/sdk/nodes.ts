@@ -172,7 +172,7 @@ export function withOutcome(error: ClientError, mayBeStored: boolean): ClientErr
   return new ClientError(error.code, error.message, { ...detailsOf(error), mayBeStored });
 }
 
-function detailsOf({ status, detail, hint, field, node, token, cause }: ClientError): ClientErrorDetails {
+export function detailsOf({ status, detail, hint, field, node, token, cause }: ClientError): ClientErrorDetails {
   return { status, detail, hint, field, node, token, cause };
 }
 

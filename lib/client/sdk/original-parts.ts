@@ -2,7 +2,7 @@
 import { ClientError } from "./error.ts";
 import { propertiesIn, slicesOf } from "../../core/json/json-slices.ts";
 
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+export const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** JavaScript holds every number of up to 15 digits. */
 const EXACT_CHARS_MAX = 15;

@@ -9,6 +9,8 @@ import { createCalls, type PutWithHeaders } from "./calls.ts";
 import { ClientError } from "./error.ts";
 import { nameIn, slicesOf } from "../../core/json/json-slices.ts";
 import { statusOf, type Nodes } from "./nodes.ts";
+import type { Order } from "./order.ts";
+import { STRING_OR_NUMBER } from "./original-parts.ts";
 import type { SessionMemory } from "./session.ts";
 import type { NodeState, PartCalls, PartOptions } from "./types.ts";
 import { AS_TEXT, jsonOf } from "./value.ts";
@@ -27,7 +29,7 @@ interface Update {
 }
 
 /** Pass `memory` to run the methods in a session. */
-export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls<Record<string, unknown>> {
+export function createPartCalls(nodes: Nodes, order: Order, memory?: SessionMemory): PartCalls<Record<string, unknown>> {
   // Work on JSON text, so that untouched parts stay exactly as they were written.
   const store = createCalls({ ...nodes, codec: AS_TEXT }, memory);
   let rules: { readonly merge: NodeState["merge"]; readonly atMs: number } | undefined;
@@ -43,7 +45,7 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
   };
 
   /** `next` computes the update from the old text, or returns undefined if there is nothing to write. */
-  const change = async (
+  const changeNow = async (
     key: string,
     policy: string,
     { signal, copies = 1, ttlMs }: PartOptions,
@@ -57,7 +59,8 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
       const update = next(current === undefined ? undefined : typeof current.value === "string" ? current.value : "");
       if (update === undefined) return false;
       const headers = { "concord-changed": positionsText(update.written) };
-      const options: PutWithHeaders = { signal, copies, headers, ttlMs: ttlMs ?? timeLeft(current?.expiresInMs, requestedMs) };
+      const expiry = ttlMs === undefined && { keepsTtl: current !== undefined, ttlMs: timeLeft(current?.expiresInMs, requestedMs) };
+      const options: PutWithHeaders = { signal, copies, headers, ttlMs, ...expiry };
       const precondition = current === undefined ? { ifAbsent: true } : { token: current.token };
       try {
         await store.put(key, update.text, { ...options, ...precondition });
@@ -69,40 +72,48 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
     }
   };
 
+  const change: typeof changeNow = (key, policy, options, next) =>
+    order.run([key], "other", options.signal, () => changeNow(key, policy, options, next));
+
   return {
-    add: (key, elements, options = {}) =>
-      change(key, "union", options, (text) => {
+    async add(key, elements, options = {}) {
+      const added = elements.map(jsonOf);
+      return change(key, "union", options, (text) => {
         const current = partsIn(key, text, "[");
-        if (elements.length === 0) return undefined;
+        if (added.length === 0) return undefined;
         const positions = new Map(current.map((slice, at) => [canonical(slice), at]));
         const all = [...current];
-        const written = elements.map(jsonOf).map((element) => positions.get(canonical(element)) ?? all.push(element) - 1);
+        const written = added.map((element) => positions.get(canonical(element)) ?? all.push(element) - 1);
         return { text: `[${all.join(",")}]`, written, isChanged: all.length > current.length };
-      }),
-    remove: (key, elements, options = {}) =>
-      change(key, "union", options, (text) => {
+      });
+    },
+    async remove(key, elements, options = {}) {
+      const unwanted = new Set(elements.map(jsonOf).map(canonical));
+      return change(key, "union", options, (text) => {
         const current = partsIn(key, text, "[");
-        const unwanted = new Set(elements.map(jsonOf).map(canonical));
         const rest = current.filter((slice) => !unwanted.has(canonical(slice)));
         return rest.length === current.length ? undefined : { text: `[${rest.join(",")}]`, written: [], isChanged: true };
-      }),
-    patch: (key, changes, options = {}) =>
-      change(key, "fields", options, (text) => {
+      });
+    },
+    async patch(key, changes, options = {}) {
+      // A Map or a stream has no properties, and would count as no change.
+      jsonOf(changes);
+      const sliceOf = (name: string, value: unknown) => (value === undefined ? undefined : `${JSON.stringify(name)}:${jsonOf(value)}`);
+      const slices = new Map(Object.entries(changes).map(([name, value]) => [name, sliceOf(name, value)]));
+      return change(key, "fields", options, (text) => {
         const current = new Map(partsIn(key, text, "{").map((slice) => [nameIn(slice), slice]));
-        // A Map or a stream has no properties, and would count as no change.
-        jsonOf(changes);
         let isSame = text !== undefined;
-        for (const [name, value] of Object.entries(changes)) {
+        for (const [name, slice] of slices) {
           const old = current.get(name);
-          const slice = value === undefined ? undefined : `${JSON.stringify(name)}:${jsonOf(value)}`;
           if (old === slice || (old !== undefined && slice !== undefined && areEqual(old, slice))) continue;
           isSame = false;
           if (slice === undefined) current.delete(name);
           else current.set(name, slice);
         }
-        const written = [...current.keys()].flatMap((name, at) => (Object.hasOwn(changes, name) ? at : []));
+        const written = [...current.keys()].flatMap((name, at) => (slices.has(name) ? at : []));
         return isSame && written.length === 0 ? undefined : { text: `{${[...current.values()].join(",")}}`, written, isChanged: !isSame };
-      }),
+      });
+    },
   };
 }
 
@@ -133,12 +144,22 @@ function areEqual(one: string, other: string): boolean {
   return canonical(`{${one}}`) === canonical(`{${other}}`);
 }
 
-/** Serializes with sorted properties, so that equal JSON values give equal strings. */
+/** Serializes with sorted properties, so that equal JSON values give equal strings. Numbers become strings first, or parsing would round them. */
 function canonical(json: string): string {
-  return JSON.stringify(JSON.parse(json), (_, part: unknown) => {
+  const tagged = json.replace(STRING_OR_NUMBER, (token) => (token[0] === '"' ? `"s${token.slice(1)}` : `"n${exactNumber(token)}"`));
+  return JSON.stringify(JSON.parse(tagged), (_, part: unknown) => {
     if (typeof part !== "object" || part === null || Array.isArray(part)) return part;
     return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)));
   });
+}
+
+/** One spelling for each number: 1.50, 15e-1 and 0.15e1 all give "15e-1". */
+function exactNumber(token: string): string {
+  const [, sign, whole = "", fraction = "", exponent = "0"] = /^(-?)(\d+)(?:\.(\d+))?(?:e(.+))?$/i.exec(token)!;
+  const digits = (whole + fraction).replace(/^0+/, "");
+  let end = digits.length;
+  while (digits[end - 1] === "0") end--;
+  return end === 0 ? "0" : `${sign}${digits.slice(0, end)}e${Number(exponent) - fraction.length + digits.length - end}`;
 }
 
 /**

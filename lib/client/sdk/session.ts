@@ -2,10 +2,10 @@
  * A session's memory: the last token seen for each key. Sending that token with the next request makes the node respond with data that is
  * at least as recent.
  *
- * Tokens cannot be compared, so a session's calls for one key run sequentially. Otherwise a delayed response could replace a newer token.
- *
  * A missing key has no token. The session marks the last token as `gone`, and treats a later response with that token as stale.
  */
+import { ClientError } from "./error.ts";
+import { detailsOf, type Nodes } from "./nodes.ts";
 import type { SeenOfKey, SessionState } from "./types.ts";
 
 export interface SessionMemory {
@@ -14,8 +14,6 @@ export interface SessionMemory {
   /** Records that the key no longer exists. */
   sawMissing(key: string): void;
   save(): SessionState;
-  /** Runs `work` after all earlier calls for these keys have finished. */
-  inOrder<T>(keys: readonly string[], work: () => Promise<T>): Promise<T>;
 }
 
 /** Each key takes 100 to 200 bytes. The least recently used key is evicted, and loses its session guarantee. */
@@ -23,7 +21,6 @@ const KEYS_MAX = 10_000;
 
 export function createSessionMemory(state: SessionState = {}): SessionMemory {
   const seen = new Map<string, SeenOfKey>(Object.entries(state));
-  const last = new Map<string, Promise<unknown>>();
 
   const remember = (key: string, version: SeenOfKey): void => {
     seen.delete(key);
@@ -46,18 +43,17 @@ export function createSessionMemory(state: SessionState = {}): SessionMemory {
       if (known !== undefined) remember(key, { token: known.token, gone: true });
     },
     save: () => Object.fromEntries(seen),
-    inOrder(keys, work) {
-      const before = keys.map((key) => last.get(key) ?? Promise.resolve());
-      const result = Promise.all(before).then(work);
-      const settled = result.then(
-        () => undefined,
-        () => undefined,
-      );
-      for (const key of keys) last.set(key, settled);
-      void settled.then(() => {
-        for (const key of keys) if (last.get(key) === settled) last.delete(key);
-      });
-      return result;
-    },
   };
+}
+
+const AFTER_RESTORE = "If the data has been restored from a backup, what this session has seen is lost for good: begin a new session.";
+
+/** No node can tell whether the writes that it lacks will still arrive, so the error `behind` gets both cures. */
+export function explainingBehind(nodes: Nodes): Nodes {
+  const explain = (error: unknown): never => {
+    if (!(error instanceof ClientError) || error.code !== "behind") throw error;
+    const details = { ...detailsOf(error), mayBeStored: error.mayBeStored, hint: `Try again a little later. ${AFTER_RESTORE}` };
+    throw new ClientError("behind", `${error.message}. ${AFTER_RESTORE}`, details);
+  };
+  return { ...nodes, request: (attempt) => nodes.request(attempt).catch(explain) };
 }

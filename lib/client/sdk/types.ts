@@ -510,7 +510,8 @@ export interface PartCalls<S> {
 export interface UpdateCalls<S> {
   /**
    * Calls `change` with the value, or with undefined if the key is missing, and stores and returns its result. If another write comes in
-   * between, `change` is called again. The expiry and the media type stay. Rejects with `conflict` instead of replacing a hidden value.
+   * between, `change` is called again. The expiry and the media type stay. Rejects with `conflict` instead of replacing a hidden value,
+   * and with `wrong-type` for a counter.
    */
   update<T = Unset, const K extends Key<S> = Key<S>>(
     key: K,

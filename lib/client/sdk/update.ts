@@ -10,6 +10,7 @@ import { ClientError } from "./error.ts";
 import { propertiesIn } from "../../core/json/json-slices.ts";
 import type { KeyType } from "./member-types.ts";
 import type { Nodes } from "./nodes.ts";
+import { AT_ONCE, type Order } from "./order.ts";
 import { withOriginalParts } from "./original-parts.ts";
 import { timeLeft } from "./parts.ts";
 import type { SessionMemory } from "./session.ts";
@@ -26,18 +27,22 @@ const PAUSE_MS_MAX = 500;
 
 type Change = (value: unknown) => unknown;
 
-export function createUpdate(nodes: Nodes, memory?: SessionMemory): UpdateCalls<Record<string, unknown>>["update"] {
+export function createUpdate(nodes: Nodes, order: Order, memory?: SessionMemory): UpdateCalls<Record<string, unknown>>["update"] {
   // Work on JSON text, so that untouched parts stay exactly as they were written.
   const exact = { ...nodes, codec: AS_TEXT };
   const store = createCalls(showingFirstValue(exact), memory);
-  const conflicts = createConflictCalls(exact, store);
+  const conflicts = createConflictCalls(exact, store, AT_ONCE);
 
-  return async (key, change, { triesMax = TRIES_MAX, ...options }: UpdateOptions = {}) => {
+  const update = async (key: string, change: Change, { triesMax = TRIES_MAX, ...options }: UpdateOptions): Promise<undefined> => {
     const { signal = new AbortController().signal, copies = 1, ttlMs } = options;
     for (let tries = 1; ; tries++) {
       const requestedMs = performance.now();
       const found = await store.read<TextOrBytes>(key, { signal });
-      const { value, body, contentType } = await changed(nodes.codec, found, change as Change, options.contentType);
+      if (found?.type === "counter" || options.type === "counter") {
+        const message = `${JSON.stringify(key)} is a counter, and update would lose what other nodes count meanwhile; call increment`;
+        throw new ClientError("wrong-type", message, { hint: "Add with increment, or set the counter with put." });
+      }
+      const { value, body, contentType } = await changed(nodes.codec, found, change, options.contentType);
       if (body === undefined) return undefined;
       const isSame = found?.contentType === contentType && areSameBytes(bytesOf(found.value), bytesOf(body));
       if (isSame && copies === 1 && ttlMs === undefined) return value as never;
@@ -62,6 +67,9 @@ export function createUpdate(nodes: Nodes, memory?: SessionMemory): UpdateCalls<
       await pause(Math.random() * Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** tries), signal);
     }
   };
+
+  return (key, change, options = {}) =>
+    order.update(key, options.signal, (invoke) => update(key, (value) => invoke(() => change(value as never)), options));
 }
 
 /** Calls `change` with the value as the application represents it. `body` is undefined if a missing key is to stay missing. */
@@ -84,7 +92,7 @@ function typeToKeep(found: Found<TextOrBytes> | undefined, body: TextOrBytes): K
 
 /** A collection cannot be empty, and a put would store `[]` as a string value. */
 function isEmptied(found: Found<TextOrBytes> | undefined, body: TextOrBytes): boolean {
-  const isCollection = found?.type !== undefined && found.type !== "string" && found.type !== "counter";
+  const isCollection = found?.type !== undefined && found.type !== "string";
   return isCollection && ["[]", "{}"].includes(new TextDecoder().decode(bytesOf(body).subarray(0, 3)));
 }
 

@@ -68,7 +68,24 @@ export function encodeValue(value: unknown, contentType?: string): Encoded {
 }
 
 export function decodeValue(bytes: Uint8Array<ArrayBuffer>, contentType: string): unknown {
-  return isJson(contentType) ? JSON.parse(new TextDecoder().decode(bytes)) : bytes;
+  return isJson(contentType) ? JSON.parse(utf8Text(bytes)) : bytes;
+}
+
+const decoder = new TextDecoder();
+
+export function utf8Text(bytes: Uint8Array): string {
+  return decoder.decode(bytes);
+}
+
+/** Always a copy. */
+export function joinBytes(chunks: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
+  const bytes = new Uint8Array(chunks.reduce((size, { length }) => size + length, 0));
+  let at = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, at);
+    at += chunk.length;
+  }
+  return bytes;
 }
 
 /** Copies the bytes of an ArrayBuffer or of a view such as a Float32Array, because a request may be sent later. Otherwise undefined. */
@@ -109,7 +126,9 @@ export function jsonOf(value: unknown): string {
 }
 
 /** Gets each part after its `toJSON`. It does not test prototypes, so that proxies, class instances and objects of other realms pass. */
-function rejectLossy(this: unknown, _name: string, part: unknown): unknown {
+function rejectLossy(this: Readonly<Record<string, unknown>>, property: string, part: unknown): unknown {
+  if (part === null && classOf(this[property]) === "Date")
+    throw new ClientError("invalid", "the value contains an invalid Date, which JSON cannot represent: pass a valid one, or null");
   if (typeof part === "string" || typeof part === "boolean" || part === null || Number.isFinite(part) || Array.isArray(part)) return part;
   // A property that is left out still reads as undefined, but an element would become null.
   if (part === undefined && !Array.isArray(this)) return part;
@@ -147,13 +166,13 @@ export function toWireValue(value: unknown, contentType?: string, codec = AS_JAV
 }
 
 function isJson(contentType: string): boolean {
-  return contentType.split(";", 1)[0]?.trim().toLowerCase() === JSON_TYPE;
+  return contentType === JSON_TYPE || contentType.split(";", 1)[0]?.trim().toLowerCase() === JSON_TYPE;
 }
 
 /** Bytes per String.fromCharCode call, to stay below the engine's argument limit. */
 const CHUNK_BYTES = 8 * 1024;
 
-function base64Of(bytes: Uint8Array): string {
+export function base64Of(bytes: Uint8Array): string {
   let text = "";
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) text += String.fromCharCode(...bytes.subarray(at, at + CHUNK_BYTES));
   return btoa(text);
@@ -188,8 +207,12 @@ export function encodeKey(key: string): string {
 
 /** The query with its question mark, without the parameters that are undefined or false; "" if none is left. Throws `invalid`. */
 export function queryOf(query: Readonly<Record<string, string | number | boolean | undefined>>): string {
-  const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== false);
-  return given.map(([name, value], at) => `${at === 0 ? "?" : "&"}${name}=${encodeText(String(value))}`).join("");
+  let text = "";
+  for (const name in query) {
+    const value = query[name];
+    if (value !== undefined && value !== false) text += `${text === "" ? "?" : "&"}${name}=${encodeText(String(value))}`;
+  }
+  return text;
 }
 
 /** Throws `invalid` if the text contains an unpaired surrogate. */

@@ -8,11 +8,23 @@ import { promisify } from "node:util";
 import { credentials, loadPackageDefinition, type GrpcObject, type ServiceClientConstructor } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 import { Redis } from "ioredis";
+import { Keyv } from "keyv";
 import { Pool } from "undici";
-import { connect } from "../../../lib/client/sdk/connect.ts";
+import { createStorage } from "unstorage";
+import type { KeyvConcord } from "../../../lib/client/adapters/keyv.ts";
+import type { concordDriver } from "../../../lib/client/adapters/unstorage.ts";
+import type { connect } from "../../../lib/client/sdk/connect.ts";
+
+/** Of the same build as the nodes. */
+export interface Library {
+  readonly connect: typeof connect;
+  readonly KeyvConcord: typeof KeyvConcord;
+  readonly concordDriver: typeof concordDriver;
+}
 
 export interface Target {
   readonly url: string;
+  readonly library: Library;
   /** The compiled command line. */
   readonly program: string;
   /** For files. */
@@ -35,8 +47,7 @@ export interface Opened {
 
 const CONCURRENCY = 50;
 
-/** Our client sends no more requests at once, so the bare HTTP client that it is compared with does not either. */
-const CLIENT_CONCURRENCY = 8;
+const TTL_MS = 3_600_000;
 
 /** Values of all sizes add up to at most this. */
 const DATA_BYTES = 10_000_000;
@@ -55,45 +66,72 @@ function workloadOf(prefix: string, valueBytes: number) {
   };
   const reading = (read: (key: string) => Promise<unknown>) => async () => {
     // The last writes may have overtaken others.
-    const found = await read(keyAt(Math.floor(Math.random() * Math.min(count, done - CONCURRENCY))));
+    const found = await read(keyAt(Math.floor(Math.random() * Math.min(count, Math.max(1, done - CONCURRENCY)))));
     assert.equal((found as { readonly length: number }).length, valueBytes);
     return 1;
   };
   return { count, keyAt, value, writing, reading };
 }
 
-function overRedis({ url, valueBytes }: Target): Opened {
+function overRedis({ url, valueBytes }: Target, connections = CONCURRENCY): Opened {
   const { value, writing, reading } = workloadOf("redis", valueBytes);
-  const clients = Array.from({ length: CONCURRENCY }, () => new Redis(Number(new URL(url).port), "127.0.0.1"));
+  const clients = Array.from({ length: connections }, () => new Redis(Number(new URL(url).port), "127.0.0.1"));
   let turn = 0;
   const next = () => clients[turn++ % clients.length]!;
   const incrementing = async () => Math.sign(await next().incr("counter"));
   const calls = { SET: writing((key) => next().set(key, value)), GET: reading((key) => next().getBuffer(key)) };
+  const small = {
+    PEXPIRE: writing((key) => next().pexpire(key, TTL_MS)),
+    INCR: writing((key) => next().incr(`${key}+`)),
+    "INCR of one key": incrementing,
+    "SET, and then DEL": writing((key) =>
+      next()
+        .set(key, value)
+        .then(() => next().del(key)),
+    ),
+  };
   return {
-    calls: valueBytes < 1_000 ? { ...calls, "INCR of one key": incrementing } : calls,
+    calls: valueBytes < 1_000 ? { ...calls, ...small } : calls,
     concurrency: CONCURRENCY,
     close: () => clients.forEach((client) => client.disconnect()),
   };
 }
 
-function overHttp({ url, valueBytes }: Target, concurrency = CONCURRENCY): Opened {
-  const { value, writing, reading } = workloadOf(`http${concurrency}-`, valueBytes);
-  const pool = new Pool(url, { connections: concurrency });
+function overHttp({ url, valueBytes }: Target): Opened {
+  const { value, writing, reading } = workloadOf("http", valueBytes);
+  const pool = new Pool(url, { connections: CONCURRENCY });
   const send = async (method: string, key: string, body?: string): Promise<Uint8Array> => {
     const response = await pool.request({ method, path: `/v1/kv/${key}`, headers: { "content-type": "text/plain" }, body: body ?? null });
     assert.ok(response.statusCode < 300, `${method} ${key}: ${response.statusCode}`);
     return response.body.bytes();
   };
   const calls = { PUT: writing((key) => send("PUT", key, value)), GET: reading((key) => send("GET", key)) };
-  return { calls, concurrency, close: () => pool.close() };
+  return { calls, concurrency: CONCURRENCY, close: () => pool.close() };
 }
 
-function overClient({ url, valueBytes }: Target): Opened {
-  const { value, writing, reading } = workloadOf("client", valueBytes);
-  const store = connect({ nodes: [url], timeoutMs: 60_000 });
-  const bytes = Buffer.from(value);
-  const calls = { put: writing((key) => store.put(key, bytes)), get: reading((key) => store.get(key)) };
-  return { calls, concurrency: CLIENT_CONCURRENCY, close: () => undefined };
+function overClient({ url, library, valueBytes }: Target, concurrency = CONCURRENCY): Opened {
+  const { value, writing, reading } = workloadOf(`client${concurrency}-`, valueBytes);
+  const store = library.connect({ nodes: [url], timeoutMs: 60_000 });
+  const calls = { put: writing((key) => store.put(key, value)), get: reading((key) => store.get(key)) };
+  const small = {
+    touch: writing((key) => store.touch(key, TTL_MS)),
+    increment: writing((key) => store.increment(`${key}+`)),
+    "increment of one key": writing(() => store.increment("client counter")),
+    "put of one key": writing(() => store.put("busy", value)),
+    "put, and then delete": writing((key) => store.put(key, value).then(() => store.delete(key))),
+  };
+  return { calls: valueBytes < 1_000 && concurrency > 1 ? { ...calls, ...small } : calls, concurrency, close: () => undefined };
+}
+
+function overAdapters({ url, library, valueBytes }: Target): Opened {
+  const [ofKeyv, ofStorage] = [workloadOf("keyv", valueBytes), workloadOf("item", valueBytes)];
+  const keyv = new Keyv({ store: new library.KeyvConcord({ nodes: [url], timeoutMs: 60_000 }) });
+  const storage = createStorage({ driver: library.concordDriver({ nodes: [url], timeoutMs: 60_000 }) });
+  const calls = {
+    "Keyv's set": ofKeyv.writing((key) => keyv.set(key, ofKeyv.value)),
+    "unstorage's setItem": ofStorage.writing((key) => storage.setItem(key, ofStorage.value)),
+  };
+  return { calls, concurrency: CONCURRENCY, close: () => undefined };
 }
 
 function overGrpc({ url, valueBytes }: Target): Opened {
@@ -134,8 +172,10 @@ function throughFiles({ url, program, folder, valueBytes }: Target): Opened {
 export const INTERFACES: Readonly<Record<string, (target: Target) => Opened>> = {
   Redis: overRedis,
   HTTP: overHttp,
-  "undici alone": (target) => overHttp(target, CLIENT_CONCURRENCY),
+  "Redis, one connection": (target) => overRedis(target, 1),
   "our client": overClient,
+  "our client, one call at a time": (target) => overClient(target, 1),
+  "our adapters": overAdapters,
   gRPC: overGrpc,
   files: throughFiles,
 };

@@ -1,18 +1,19 @@
 /** `npm run bench -- interfaces`: what a read and a write cost through each interface. ../README.md has the method. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { remove, settle, startConcord, startWithoutKey, type System } from "../cluster/systems.ts";
 import { cpuUs, untilQuiet } from "../cluster/usage.ts";
 import { positive, PROGRAM_FLAGS, PROGRAM_USAGE, programOf, runBenchmark, sizesIn, type Program } from "../harness.ts";
-import { INTERFACES, type Opened } from "./loads.ts";
+import { INTERFACES, type Library, type Opened } from "./loads.ts";
 
 const USAGE = `Usage: npm run bench -- interfaces [flags]
   --sizes=80,100000          bytes of a value
   --match=gRPC               only the interfaces whose names match this regular expression
   --rounds=3                 of a second each, after two rounds of warm-up
   --without-key              adds three nodes without a cluster key
-  --other=FILE               adds three nodes of another build
+  --other=FILE               adds three nodes of another build, with its client
 ${PROGRAM_USAGE}`;
 
 const FLAGS = {
@@ -24,6 +25,7 @@ const FLAGS = {
   ...PROGRAM_FLAGS,
 } as const;
 
+const OTHER = "the other build";
 const NODES = 3;
 const ROUND_MS = 1_000;
 const WARM_UP_ROUNDS = 2;
@@ -48,8 +50,7 @@ export function run(): Promise<void> {
     const systems = [await startConcord(plan.program, join(folder, "own"), NODES)];
     if (plan.hasOneWithoutKey)
       systems.push({ ...(await startWithoutKey(plan.program, join(folder, "open"), NODES)), name: "without a key" });
-    if (plan.other !== undefined)
-      systems.push({ ...(await startConcord([plan.other], join(folder, "other"), NODES)), name: "the other build" });
+    if (plan.other !== undefined) systems.push({ ...(await startConcord([plan.other], join(folder, "other"), NODES)), name: OTHER });
     print(
       "keys a second; CPU time per key in µs, of the nodes and of the client",
       systems.map(({ name }) => name),
@@ -70,7 +71,11 @@ function readPlan(args: string[]): Plan {
 /** The systems alternate, so that a change in the machine's speed hits all. */
 async function compare(name: string, valueBytes: number, systems: readonly System[], plan: Plan, folder: string): Promise<void> {
   const program = plan.program.at(-1)!;
-  const opened = systems.map(({ servers }) => INTERFACES[name]!({ url: servers[0]!.url, program, folder, valueBytes }));
+  const open = async (system: System): Promise<Opened> => {
+    const library = await libraryOf(system.name === OTHER ? plan.other! : program);
+    return INTERFACES[name]!({ url: system.servers[0]!.url, library, program, folder, valueBytes });
+  };
+  const opened = await Promise.all(systems.map(open));
   for (const call of Object.keys(opened[0]!.calls)) {
     const costs = systems.map((): Cost[] => []);
     for (let round = 0; round < WARM_UP_ROUNDS + plan.rounds; round++)
@@ -81,6 +86,11 @@ async function compare(name: string, valueBytes: number, systems: readonly Syste
     );
   }
   for (const one of opened) await one.close();
+}
+
+async function libraryOf(program: string): Promise<Library> {
+  const load = (file: string) => import(pathToFileURL(join(program, "../../lib/client", file)).href) as Promise<object>;
+  return Object.assign({}, ...(await Promise.all(["sdk/connect.js", "adapters/keyv.js", "adapters/unstorage.js"].map(load)))) as Library;
 }
 
 async function measure(system: System, { calls, concurrency }: Opened, call: string): Promise<Cost> {

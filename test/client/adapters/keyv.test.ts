@@ -4,7 +4,7 @@ import test, { type ExecutionContext } from "ava";
 import { Keyv } from "keyv";
 import { Keyv as Keyv5, type KeyvStoreAdapter } from "keyv5";
 import { KeyvConcord } from "../../../lib/client/adapters/keyv.ts";
-import { startTestNode } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { compared } from "../../support/explained.ts";
 
@@ -21,7 +21,7 @@ async function start(t: ExecutionContext, Version = Keyv) {
 
 /** `unnamed` starts the stored keys of a Keyv without a namespace. `ofThree` is its result for a deletion of three keys. */
 const VERSIONS = [
-  { name: "Keyv 6", Version: Keyv, unnamed: "keyv/", separator: "::", ofThree: (found: boolean): unknown => [found, found, found] },
+  { name: "Keyv 6", Version: Keyv, unnamed: "keyv/::", separator: "::", ofThree: (found: boolean): unknown => [found, false, found] },
   { name: "Keyv 5", Version: Keyv5 as unknown as typeof Keyv, unnamed: "keyv/keyv:", separator: ":", ofThree: (found: boolean) => found },
 ];
 
@@ -165,12 +165,42 @@ test.serial("Keyv 5: with two namespaces on one store, clear needs a name and ot
   t.deepEqual([await a.get("k"), await b.get("k")], [undefined, 2]);
 });
 
-test("Keyv 6: with two namespaces on one store, each clears its own", async (t) => {
-  const { node } = await start(t);
-  const store = new KeyvConcord(node.url);
-  const [a, b] = ["a", "b"].map((namespace) => new Keyv({ store, namespace })) as [Keyv, Keyv];
-  await a.set("k", 1);
-  await b.set("k", 2);
-  await a.clear();
-  t.deepEqual([await a.get("k"), await b.get("k")], [undefined, 2]);
+test("Keyv 6: a store that two namespaces share refuses their calls, and names the cure", async (t) => {
+  const { node, make } = await start(t);
+  await make("a").set("k", 1);
+  for (const namespaces of [
+    ["a", "b"],
+    ["a", undefined],
+    [undefined, "a"],
+  ]) {
+    const store = new KeyvConcord(node.url);
+    const both = namespaces.map((namespace) => new Keyv({ store, ...(namespace && { namespace }) }));
+    for (const keyv of both)
+      for (const call of [keyv.clear(), keyv.set("k", 2)]) await t.throwsAsync(call, { message: /give each Keyv its own KeyvConcord/ });
+  }
+  t.is(await make("a").get("k"), 1);
+});
+
+test("Keyv 6: an instance without a namespace clears only its own keys, in one logged deletion", async (t) => {
+  const { node, make } = await start(t);
+  const [sessions, cache] = [make("sessions"), make()];
+  await Promise.all([sessions.set("ada", 1), cache.set("a", 2), cache.set("sessions::ada", 3)]);
+  await cache.clear();
+  t.deepEqual([await sessions.hasMany(["ada", "a"]), node.kv.status().keys], [[true, false], 1]);
+  await until("the deletion is logged", () => node.lines.some((line) => line.includes("clear prefix=keyv/::")), [node]);
+});
+
+test("the adapter's calls keep their order, also on a key that must be hashed", async (t) => {
+  const store = new KeyvConcord((await start(t)).node.url);
+  for (const key of ["k", "k".repeat(2_000)]) {
+    const calls = [
+      store.setMany([{ key, value: 1 }]),
+      store.get(key),
+      store.set(key, 2),
+      store.getMany([key]),
+      store.delete(key),
+      store.has(key),
+    ];
+    t.deepEqual(await Promise.all(calls), [undefined, 1, true, [2], true, false]);
+  }
 });

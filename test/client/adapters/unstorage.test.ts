@@ -2,7 +2,8 @@
 import test, { type ExecutionContext } from "ava";
 import { createStorage, restoreSnapshot, type Driver } from "unstorage";
 import defaultExport, { concordDriver } from "../../../lib/client/adapters/unstorage.ts";
-import { startTestNode, until } from "../../support/nodes.ts";
+import { haveSameData, startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { openProxy } from "../../support/proxy.ts";
 import { connect } from "../../support/patience.ts";
 import { startWithRevocableToken } from "../sdk/support.ts";
 import { compared, including } from "../../support/explained.ts";
@@ -110,6 +111,30 @@ test("hundreds of items at once, including over-long keys", async (t) => {
     await storage.getItems(keys),
     keys.map((key) => ({ key, value: key.length })),
   );
+});
+
+test("calls that are not awaited keep their order, also on a key that must be hashed", async (t) => {
+  const { storage } = await start(t);
+  for (const key of ["k", "k".repeat(2_000)]) {
+    const calls = [storage.setItem(key, "a"), storage.getItem(key), storage.removeItem(key), storage.hasItem(key)];
+    t.deepEqual(await Promise.all(calls), [undefined, "a", undefined, false]);
+  }
+});
+
+test("after a reset, a watch reports the keys that have changed, and no others", async (t) => {
+  const nodes = await startCluster(t, 2);
+  const [first, second] = nodes.map(({ url }) => connect(url));
+  await first!.putMany(["same", "changed", "removed"].map((key) => ({ key: `unstorage/${key}`, value: 1 })));
+  await until("both have the keys", () => haveSameData(nodes), nodes);
+  const proxy = await openProxy(t, nodes[0]!.port);
+  const seen: string[] = [];
+  t.teardown(await concordDriver({ nodes: [proxy.url] }).watch((event, key) => seen.push(`${event} ${key}`)));
+  proxy.begin({ kind: "refuse" });
+  await Promise.all([second!.put("unstorage/changed", 2), second!.put("unstorage/new", 1), second!.delete("unstorage/removed")]);
+  proxy.targetPort = nodes[1]!.port;
+  proxy.end();
+  await until("the removal, which comes last", () => seen.includes("remove removed"));
+  t.deepEqual(seen, ["update changed", "update new", "remove removed"]);
 });
 
 test("the default export takes a mount of Nitro's configuration", async (t) => {

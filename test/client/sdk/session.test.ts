@@ -104,6 +104,7 @@ test("a session serializes calls for one key, but not for different keys", async
   });
   const session = connect(url).session();
   const slow = [session.put("slow", 1), session.get("slow")];
+  await until("the first call has arrived", () => held.length === 1);
   await session.put("quick", 1);
   await session.get("quick");
   t.deepEqual(

@@ -29,7 +29,8 @@ test("the function runs again after a deletion, and the tries end at their limit
   });
   t.deepEqual([seen, await store.get("n")], [[7, undefined], 1]);
 
-  const overtaken = async (): Promise<string> => `mine ${(await store.increment("n")).value}`;
+  let written = 1;
+  const overtaken = async (): Promise<string> => `mine ${(await store.put("n", ++written)).token}`;
   await t.throwsAsync(store.update("n", overtaken, { triesMax: 3 }), {
     code: "condition-failed",
     message: /3 tries, and nothing was written/,
@@ -61,7 +62,6 @@ test("every type keeps its type and its exact deadline", async (t) => {
   const recordOf = (id: string) => ({ id, fields: ["n", "a"] });
   const cases: [create: string, change: (value: never) => unknown, result: unknown][] = [
     ["SET text hello", (text: string) => `${text}!`, "hello!"],
-    ["INCRBY counter 5", plusOne, 6],
     ["HSET hash a x b y", (hash: object) => ({ ...hash, b: undefined, c: "z" }), { a: "x", c: "z" }],
     ["SADD set a b", ([, ...rest]: string[]) => [...rest, "c"], ["b", "c"]],
     ["SADD reordered a b", (set: string[]) => set.reverse(), ["a", "b"]],
@@ -191,14 +191,12 @@ async function inSplit(
 }
 
 test("updates in a split merge or conflict, and a later one never replaces a hidden value", async (t) => {
-  const store = await inSplit(t, ["HSET order address old", "RPUSH log start", "SET stock 100"], async (atSite, site) => {
+  const store = await inSplit(t, ["HSET order address old", "RPUSH log start"], async (atSite, site) => {
     await atSite.update<object>("order", (order) => ({ ...order, address: site, [site]: "seen" }));
     await atSite.update<string[]>("log", (log) => [...log!, site]);
     await atSite.update("note", () => ({ site }));
-    await atSite.increment("stock", -5);
   });
   t.deepEqual((await store.get<string[]>("log"))?.sort(), ["a", "b", "start"]);
-  t.is(await store.update<number>("stock", plusOne), 91);
 
   const refused = { code: "conflict", message: /call resolve/ };
   await t.throwsAsync(
