@@ -3,10 +3,19 @@ import type { Page } from "playwright-core";
 
 /** `mustFit`: also reports whatever needs scrolling. */
 export async function findCovered(page: Page, mustFit: boolean): Promise<string[]> {
-  // The stage is laid out again in the frame after a change of size.
-  await page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(done))))");
+  await page.evaluate(`(${UNTIL_LAID_OUT})()`);
   return page.evaluate<string[]>(`(${FIND_COVERED})(${mustFit})`);
 }
+
+/** Runs in the page. The stage is laid out in the frame after a change of size. A new width changes its height, which takes another frame. */
+const UNTIL_LAID_OUT = `async () => {
+  const heightOfStage = () => document.querySelector(".stage")?.clientHeight;
+  let before;
+  do {
+    before = heightOfStage();
+    await new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(done))));
+  } while (heightOfStage() !== before);
+}`;
 
 /** Runs in the page. Two boxes may overlap only if one element contains the other, and then the inner one must fit. */
 const FIND_COVERED = `(mustFit) => {
