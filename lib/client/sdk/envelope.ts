@@ -17,12 +17,13 @@ const LINE_BREAK = 0x0a;
 
 type Head = [position: number, status: number, headers: Record<string, string>, length: number];
 
-export function envelopeOf(requests: readonly NodeRequest[]): NodeRequest {
+export function envelopeOf(requests: readonly NodeRequest[], signal: AbortSignal | undefined): NodeRequest {
   const parts = requests.map(({ method, path, headers, body }) =>
     typeof body === "object" ? { method, path, headers, base64: base64Of(body) } : { method, path, headers, body },
   );
   const headers = { "content-type": "application/json" };
-  return { method: "POST", path: "/v1/each", headers, body: JSON.stringify(parts), accepted: [200] };
+  const onlyReads = requests.every(({ method }) => method === "GET");
+  return { method: "POST", path: "/v1/each", headers, body: JSON.stringify(parts), signal, onlyReads, accepted: [200] };
 }
 
 /** Returns the function that takes the response's chunks. Each reply gets its own copy of its bytes. */

@@ -90,16 +90,12 @@ export async function openStream(transport: Transport, node: string, request: No
   return { node, run, chunks: chunksOf(response, idleTimeoutMs, controller), close: () => controller.abort() };
 }
 
-function send(
-  { fetch, token }: Transport,
-  node: string,
-  { method, path, headers, body }: NodeRequest,
-  signal: AbortSignal,
-): Promise<Response> {
+function send({ fetch, token }: Transport, node: string, request: NodeRequest, signal: AbortSignal): Promise<Response> {
+  const { method, path, headers, body } = request;
   const bearer = token === undefined ? {} : { authorization: `Bearer ${token}` };
   return fetch(`${node}${path}`, {
     method,
-    headers: { ...headers, ...bearer, ...pathCheck(path), ...requestId(method) },
+    headers: { ...headers, ...bearer, ...pathCheck(path), ...requestId(request) },
     body: body ?? null,
     signal,
     // Nodes never redirect, and following a redirect could leak the token.
@@ -111,13 +107,15 @@ function send(
 }
 
 /** A browser resends a request when its connection breaks, and a page cannot prevent that. By this id, the node runs it only once. */
-function requestId(method: NodeRequest["method"]): Record<string, string> {
-  if (method === "GET" || method === "HEAD" || !isBrowser()) return {};
+function requestId({ method, onlyReads = method === "GET" || method === "HEAD" }: NodeRequest): Record<string, string> {
+  if (onlyReads || !isBrowser()) return {};
   return { "concord-request-id": crypto.getRandomValues(new Uint32Array(4)).join("-") };
 }
 
 /** Some proxies decode a path, and then merge its slashes and resolve its dots. The node refuses a path that differs from this header. */
 function pathCheck(target: string): Record<string, string> {
+  // The paths of the node's own page are relative, so they would always differ.
+  if (!target.startsWith("/")) return {};
   const path = target.split("?", 1)[0]!;
   return /\/(?:\/|\.\.?(?:\/|$))/.test(path.replaceAll("%2F", "/")) ? { "concord-path": path } : {};
 }

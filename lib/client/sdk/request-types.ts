@@ -10,6 +10,8 @@ export interface NodeRequest {
   readonly signal?: AbortSignal | undefined;
   /** The expected statuses. Any other status is thrown as an error. */
   readonly accepted: readonly number[];
+  /** Default: by the method. */
+  readonly onlyReads?: boolean;
   readonly turn?: Turn | undefined;
 }
 

@@ -9,7 +9,7 @@ import { envelopeOf, NOT_RUN, readingReplies } from "./envelope.ts";
 import { ClientError } from "./error.ts";
 import { OUT_OF_TURN } from "./queue.ts";
 import type { NodeRequest, Reply } from "./request-types.ts";
-import { onAbort } from "./signals.ts";
+import { onAbort, whenAllAbort } from "./signals.ts";
 
 /** `fetch` opens a connection for each. Browsers allow six per host, and a node is single-threaded, so many more would gain nothing. */
 const IN_FLIGHT_MAX = 8;
@@ -161,10 +161,14 @@ export class Sender {
   /** `answer` gets each reply as it arrives, or undefined for a request that must be sent again alone. */
   async #sendTogether(waiters: readonly Waiter[], answer: (waiter: Waiter, reply: Reply | undefined) => void): Promise<void> {
     const read = readingReplies(this.#node, (at, reply) => answer(waiters[at]!, reply.status === NOT_RUN ? undefined : reply));
-    const whole = await this.#send(envelopeOf(waiters.map(({ request }) => request)), (chunk) => {
+    const onChunk = (chunk: Uint8Array): void => {
       read(chunk);
       this.#schedule();
-    });
+    };
+    const requests = waiters.map(({ request }) => request);
+    // A frozen node refuses the writes of a connection that has been closed meanwhile.
+    const { signal, stopListening } = whenAllAbort(requests.map((request) => request.signal));
+    const whole = await this.#send(envelopeOf(requests, signal), onChunk).finally(stopListening);
     if (whole.status === 200) return;
     // After a 4xx nothing has run. A 503 is what each request would have got. Other errors speak of a write, so a read asks again.
     const isRefused = whole.status < 500 && whole.status >= 400;

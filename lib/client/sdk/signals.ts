@@ -23,6 +23,18 @@ function listenTo(signal: AbortSignal): Set<() => void> {
   return listeners;
 }
 
+/** A signal that aborts when all of these have. None of them may be aborted yet. */
+export function whenAllAbort(signals: readonly (AbortSignal | undefined)[]): { signal?: AbortSignal; stopListening?: () => void } {
+  if (signals.includes(undefined)) return {};
+  const controller = new AbortController();
+  let left = signals.length;
+  const onOne = (): void => {
+    if (--left === 0) controller.abort();
+  };
+  const stops = signals.map((signal) => onAbort(signal, onOne));
+  return { signal: controller.signal, stopListening: () => stops.forEach((stop) => stop()) };
+}
+
 /** Sleeps, or rejects with the signal's reason if it is aborted first. */
 export function pause(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {

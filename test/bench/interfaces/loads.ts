@@ -64,24 +64,29 @@ function workloadOf(prefix: string, valueBytes: number) {
     done++;
     return 1;
   };
+  /** The last writes may have overtaken others. */
+  const writtenKey = (): string => keyAt(Math.floor(Math.random() * Math.min(count, Math.max(1, done - CONCURRENCY))));
+  const touching = (touch: (key: string) => Promise<unknown>) => async () => {
+    assert.ok(await touch(writtenKey()));
+    return 1;
+  };
   const reading = (read: (key: string) => Promise<unknown>) => async () => {
-    // The last writes may have overtaken others.
-    const found = await read(keyAt(Math.floor(Math.random() * Math.min(count, Math.max(1, done - CONCURRENCY)))));
+    const found = await read(writtenKey());
     assert.equal((found as { readonly length: number }).length, valueBytes);
     return 1;
   };
-  return { count, keyAt, value, writing, reading };
+  return { count, keyAt, value, writing, touching, reading };
 }
 
 function overRedis({ url, valueBytes }: Target, connections = CONCURRENCY): Opened {
-  const { value, writing, reading } = workloadOf("redis", valueBytes);
+  const { value, writing, touching, reading } = workloadOf(`redis${connections}-`, valueBytes);
   const clients = Array.from({ length: connections }, () => new Redis(Number(new URL(url).port), "127.0.0.1"));
   let turn = 0;
   const next = () => clients[turn++ % clients.length]!;
   const incrementing = async () => Math.sign(await next().incr("counter"));
   const calls = { SET: writing((key) => next().set(key, value)), GET: reading((key) => next().getBuffer(key)) };
   const small = {
-    PEXPIRE: writing((key) => next().pexpire(key, TTL_MS)),
+    PEXPIRE: touching((key) => next().pexpire(key, TTL_MS)),
     INCR: writing((key) => next().incr(`${key}+`)),
     "INCR of one key": incrementing,
     "SET, and then DEL": writing((key) =>
@@ -110,11 +115,11 @@ function overHttp({ url, valueBytes }: Target): Opened {
 }
 
 function overClient({ url, library, valueBytes }: Target, concurrency = CONCURRENCY): Opened {
-  const { value, writing, reading } = workloadOf(`client${concurrency}-`, valueBytes);
+  const { value, writing, touching, reading } = workloadOf(`client${concurrency}-`, valueBytes);
   const store = library.connect({ nodes: [url], timeoutMs: 60_000 });
   const calls = { put: writing((key) => store.put(key, value)), get: reading((key) => store.get(key)) };
   const small = {
-    touch: writing((key) => store.touch(key, TTL_MS)),
+    touch: touching((key) => store.touch(key, TTL_MS)),
     increment: writing((key) => store.increment(`${key}+`)),
     "increment of one key": writing(() => store.increment("client counter")),
     "put of one key": writing(() => store.put("busy", value)),

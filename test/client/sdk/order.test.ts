@@ -88,6 +88,24 @@ test("a call that fails or is aborted leaves the others of its request alone", a
   t.deepEqual(await store.getMany(["a", "b", "c", "d"]), [1, undefined, undefined, 1]);
 });
 
+test("a shared request is closed when the last of its calls is aborted", async (t) => {
+  let signal: AbortSignal | undefined;
+  const noting: Fetch = (input, init) => {
+    signal = init.signal!;
+    return fetch(input, init);
+  };
+  const store = connect({ nodes: [await startStub(t, () => undefined)], fetch: noting });
+  const callers = [new AbortController(), new AbortController()];
+  const calls = callers.map((caller, at) => store.put(`k${at}`, 1, { signal: caller.signal }));
+  await waitFor("the request", () => signal !== undefined);
+  for (const [at, caller] of callers.entries()) {
+    t.false(signal!.aborted);
+    caller.abort(new Error(`caller ${at}`));
+    await t.throwsAsync(calls[at]!, { message: `caller ${at}` });
+  }
+  t.true(signal!.aborted);
+});
+
 test("a frozen node leaves at most 128 writes in doubt, and the others go to the next node", async (t) => {
   const { node } = await start(t);
   const frozen = await startStub(t, () => undefined);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import type { Agent, RequestOptions } from "node:https";
 import { setTimeout as sleep } from "node:timers/promises";
+import { connect, type ClientError } from "../../../lib/client/sdk/connect.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
 import { contentOf, createProcessCluster, primaryOf } from "../../support/process-clusters.ts";
 import type { NodeProcess } from "../../support/processes.ts";
@@ -10,7 +11,7 @@ import { withTeardown, type Teardown } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../../torture/site.ts";
 import { ask, clientsOf, isAt, proxy, startProxy, TlsNode } from "./behind-proxy.ts";
-import { outcomeOfHttp, Writer } from "./table.ts";
+import { outcomeOfHttp, Writer, type Outcome } from "./table.ts";
 
 /** A writer gives up after this. A reader waits as long as the test does, so a proxy that leaves it waiting fails the test. */
 const WRITE_TIMEOUT_MS = 15_000;
@@ -24,6 +25,19 @@ function startWriters([incrementing, claiming]: readonly Agent[], at: number): W
     new Writer(`count${at}${n}`, (key) => write(incrementing!, { method: "POST", path: `/v1/kv/${key}/increment` })),
     new Writer(`claim${at}${n}`, (key) => write(claiming!, { method: "PUT", path: `/v1/kv/${key}`, headers }, "1")),
   ]);
+}
+
+/** Our client's calls of one moment share a request, so each increment gets a read beside it. */
+function startCombinedWriters(): Writer[] {
+  const store = connect({ nodes: ["https://localhost"], direct: false, timeoutMs: WRITE_TIMEOUT_MS });
+  const write = (key: string): Promise<Outcome> => {
+    store.get("beside").catch(() => undefined);
+    return store.increment(key).then(
+      () => "stored",
+      ({ mayBeStored }: ClientError) => (mayBeStored ? "unknown" : "refused"),
+    );
+  };
+  return [1, 2, 3].map((n) => new Writer(`combined${n}`, write));
 }
 
 /** A TLS handshake for each request would cost far more than the request. */
@@ -56,7 +70,7 @@ async function play(t: Teardown): Promise<void> {
   await startProxy(t, nodes);
   const clients = await clientsOf(nodes);
   await checkReuse(clients[0]![0]!);
-  const writers = clients.flatMap(startWriters);
+  const writers = [...clients.flatMap(startWriters), ...startCombinedWriters()];
   t.teardown(() => void Promise.allSettled(writers.map((writer) => writer.stop())));
   const readers = clients.map((agents) => agents[2]!);
   const read = (agent: Agent) =>
