@@ -11,7 +11,7 @@ export const EXCUSES = {
   "copy-moved": "While a ring moves a partition, quorums and the order of writes may not hold for it.",
 
   // Counters
-  "no-zero": "So does `DEL n` beside `INCR n`, on a full disk or before the upgrade from 0.13.0 is complete.",
+  "no-zero": "So does `DEL n` beside `INCR n` on a full disk.",
 
   // Time
   "time-guessed": "A TTL or a lock can end early or late if it runs while a node guesses the time, as after a reboot.",

@@ -13,7 +13,8 @@ import { restore } from "../../cmd/commands/restore.ts";
 import { ring } from "../../cmd/commands/ring.ts";
 import { scrub } from "../../cmd/commands/scrub.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { NEWEST, releasedProgram, unpacked } from "../released/releases.ts";
+import { recordedData } from "../released/data.ts";
+import { unpacked } from "../released/releases.ts";
 import { testWithSmallDisk, unshareFlag, withSmallDisk } from "../support/conditions.ts";
 import { send } from "../support/http.ts";
 import { MAIN, ROOT, slowTimer } from "../support/launch.ts";
@@ -160,32 +161,23 @@ testWithSmallDisk(
   },
 );
 
-testWithSmallDisk(
-  "without room to convert a folder of 0.3.0, the node refuses to start, and the last release still runs on it",
-  async (t) => {
-    const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
-    const [port, options] = [await freePort(), { folder: join(folder, "data") }];
-    await cp(await unpacked(t, "6f2023e", "stopped.br"), join(dirname(otherFile), "data"), { recursive: true });
-    await takeFreeSpace();
-    await truncate(otherFile, (await stat(otherFile)).size - 5 * MIB);
-    const node = new NodeProcess(t, port, options);
-    await node.launch({ wrap });
-    t.is((await node.exited).code, 4);
-    t.regex(node.lines.join("\n"), /must be converted once, and compaction needs \d+ MiB of free space/);
+testWithSmallDisk("without room to convert a folder of 0.3.0, the node refuses to start, and loses nothing", async (t) => {
+  const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
+  const [port, options] = [await freePort(), { folder: join(folder, "data") }];
+  await cp(await unpacked(t, "6f2023e", "stopped.br"), join(dirname(otherFile), "data"), { recursive: true });
+  await takeFreeSpace();
+  await truncate(otherFile, (await stat(otherFile)).size - 5 * MIB);
+  const node = new NodeProcess(t, port, options);
+  await node.launch({ wrap });
+  t.is((await node.exited).code, 4);
+  t.regex(node.lines.join("\n"), /must be converted once, and compaction needs \d+ MiB of free space/);
 
-    const last = await new NodeProcess(t, port, { ...options, program: await releasedProgram(t, NEWEST) }).start({ wrap });
-    await waitFor("its own conversion to fail", () => last.lines.some((line) => line.includes("could not compact")), { nodes: [last] });
-    t.true(...compared(Number((await send(last.url, "DELETE", "/v1/kv?prefix=old:")).json.deleted), ">", 0));
-    const { keys, hash } = await last.client.status();
-    await last.end("SIGKILL");
-
-    await rm(otherFile);
-    await node.start({ wrap });
-    t.like(await node.client.status(), { keys, hash });
-    t.like(await runCommand(scrub, [`--node=${node.url}`]), { exitCode: 0 });
-    t.is(node.lines.filter((line) => line.includes("converting the data file")).length, 2);
-  },
-);
+  await rm(otherFile);
+  await node.start({ wrap });
+  t.is(await node.client.hash(), recordedData("6f2023e", "stopped").hash);
+  t.like(await runCommand(scrub, [`--node=${node.url}`]), { exitCode: 0 });
+  t.is(node.lines.filter((line) => line.includes("converting the data file")).length, 2);
+});
 
 testWithSmallDisk("on a ring, a holder with a full disk is used last and counts as short, until it has caught up", async (t) => {
   const { folder, wrap, otherFile, takeFreeSpaceAtOnce } = await mountLastingDisk(t);

@@ -9,7 +9,7 @@ import { losses } from "./seen.ts";
 import { compared } from "../support/explained.ts";
 
 test("HTTP responses are compatible with those of every release", async (t) => {
-  // The recorded releases had this limit by default.
+  // The releases were recorded with this limit.
   const alone = await startTestNode(t, { valueBytesMax: 1024 * 1024 });
   const guarded = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const [paired, peer] = await startCluster(t, 2);

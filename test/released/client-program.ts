@@ -200,3 +200,16 @@ export function runEleventhRelease(store: Connection): Promise<number> {
   const options: Sdk.DeleteManyOptions = { ...call, copies: 2, scope: "all drafts" };
   return store.deleteMany(["k"], options);
 }
+
+/** Added in 0.14.0. */
+export async function runFourteenthRelease(store: Connection): Promise<unknown[]> {
+  const updates: Sdk.UpdateCalls<Record<string, unknown>> = store;
+  const updating: Sdk.UpdateOptions = { ...call, triesMax: 3, ttlMs: 1_000 };
+  const results: unknown[] = [await updates.update<string>("k", (text = "") => `${text}!`, updating)];
+  const following: Sdk.InitialWatchOptions = { ...watching, initial: true };
+  for await (const event of store.watch<string>(following)) {
+    const seen: Sdk.KeyEvent<string> = event;
+    results.push(seen.kind === "put" ? seen.value : seen.kind);
+  }
+  return results;
+}

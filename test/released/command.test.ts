@@ -23,7 +23,7 @@ const SESSION: readonly (readonly [line: string, output: RegExp])[] = [
   ["del visits", /^/],
   ["put newer 1", /^/],
   ["import all.jsonl --replace", /1 deleted/],
-  ["export --format=csv", /people\/b/],
+  ["export --format=csv --prefix=people/ --database=0", /people\/b/],
   ["get visits", /5/],
   ["get note --database=3", /hello/],
   ["status", /^/],
@@ -47,5 +47,5 @@ test("the last release's command works with today's nodes", async (t) => {
     t.regex(stdout + stderr, output, line);
   }
   await run(`repair --peer=${nodes[1]!.url}`);
-  await t.throwsAsync(run("backup all.backup"), { message: /needs Concord 0\.14\.0 or newer/ }, "it cannot verify the new format");
+  await t.throwsAsync(run("backup all.backup"), { message: /needs Concord 0\.15\.0 or newer/ }, "it cannot verify the new format");
 });

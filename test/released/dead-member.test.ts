@@ -1,18 +1,26 @@
-/** A cluster of the last release is upgraded beside a dead member, under sessions, logouts and counters. */
+/**
+ * A cluster of the last release is upgraded beside a dead member, under sessions, logouts and counters.
+ * A dead member of 0.13.0 has kept that cluster from raising its level.
+ */
 import test from "ava";
 import { Redis } from "ioredis";
 import { forget } from "../../cmd/commands/members.ts";
-import { featuresOf } from "../../lib/storage/folder.ts";
+import { featuresOf, formatOf } from "../../lib/storage/folder.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
-import { NEWEST, releasedProgram } from "./releases.ts";
+import { NEWEST, releasedProgram, THIRTEENTH } from "./releases.ts";
 
-for (const fate of ["returns and is upgraded", "is forgotten"])
-  test.serial(`sessions, logouts, counters and tokens keep their meaning beside a dead member that ${fate}`, async (t) => {
+const CASES = ["0.13.0", "0.14.0"].flatMap((version) => ["returns and is upgraded", "is forgotten"].map((fate) => ({ version, fate })));
+
+for (const { version, fate } of CASES)
+  test.serial(`sessions, logouts, counters and tokens keep their meaning beside a dead member of ${version} that ${fate}`, async (t) => {
     const [cluster, program] = [await createProcessCluster(t, { count: 3, proxied: true }), await releasedProgram(t, NEWEST)];
-    const nodes = cluster.nodes.map(({ port, options }) => new NodeProcess(t, port, { ...options, program }));
+    const nodeWith = (at: number, program: readonly string[]) =>
+      new NodeProcess(t, cluster.nodes[at]!.port, { ...cluster.nodes[at]!.options, program });
+    const first = version === "0.13.0" ? await releasedProgram(t, THIRTEENTH) : program;
+    const nodes = [0, 1, 2].map((at) => nodeWith(at, first));
     const redis = nodes.map(({ port }) => new Redis(port, "127.0.0.1", { lazyConnect: true }).on("error", () => undefined));
     t.teardown(() => redis.forEach((client) => client.disconnect()));
     const [a, b] = redis as [Redis, Redis];
@@ -28,6 +36,10 @@ for (const fate of ["returns and is upgraded", "is forgotten"])
     const isLevelCurrent = async (at: number) => (await featuresOf(nodes[at]!.options.folder!)).isLevelCurrent;
     await Promise.all(nodes.map((node) => node.start()));
     await allUp(nodes);
+    for (const at of first === program ? [] : [0, 1]) {
+      await nodes[at]!.end("SIGTERM");
+      nodes[at] = await nodeWith(at, program).start();
+    }
 
     for (const key of ["kept", "first", "second", "last"]) await a.set(key, "user", "EX", 600);
     for (const key of ["kept", "first", "second", "last"]) await a.expire(key, 3_600);
@@ -36,6 +48,7 @@ for (const fate of ["returns and is upgraded", "is forgotten"])
     await sameHash(nodes);
     const { token } = (await nodes[0]!.client.store.read("order"))!;
     await nodes[2]!.end("SIGKILL");
+    if (version === "0.13.0") t.is(await formatOf(nodes[0]!.options.folder!), 15);
 
     for (const [at, key] of ["first", "second"].entries()) {
       await upgrade(at);
@@ -51,8 +64,11 @@ for (const fate of ["returns and is upgraded", "is forgotten"])
     if (running === 2) t.like(await runCommand(forget, ["node3", `--node=${nodes[0]!.url}`]), { exitCode: 0 });
     else {
       await nodes[2]!.start();
-      await expect(3, { kept: "user", first: null, second: null, brief: null, views: "304" });
+      const isRefused = () => nodes[0]!.lines.some((line) => line.includes("exchanges no data with node3"));
+      if (version === "0.13.0") await waitFor("the refusal", isRefused, { nodes });
+      await expect(version === "0.13.0" ? 2 : 3, { kept: "user", first: null, second: null, brief: null, views: "304" });
       await upgrade(2);
+      await expect(3, { kept: "user", first: null, second: null, brief: null, views: "304" });
     }
     for (let at = 0; at < running; at++) await waitFor("the new level", () => isLevelCurrent(at), { nodes });
 

@@ -20,12 +20,13 @@ import { NEWEST, releasedProgram } from "./releases.ts";
 const run = ({ url }: NodeProcess, command: string): Promise<string> => runRemoteCommand({ url }, command);
 
 for (const mode of ["unpartitioned", "zones"] as const)
-  test.serial(`${mode}: the last release restores this version's backup`, async (t) => {
+  test.serial(`${mode}: the last release restores a backup from the middle of an upgrade`, async (t) => {
     const { readKinds, writeKinds, expectKinds } = helpersFor(NEWEST, mode);
     const [program, home] = [await releasedProgram(t, NEWEST), await temporaryFolder(t)];
-    const today = await ModeCluster.alone(t, mode, await temporaryFolder(t));
-    await today.start();
-    const { url } = today.nodes[0]!;
+    const mixed = await ModeCluster.create(t, mode, await temporaryFolder(t), 2);
+    await mixed.start(program);
+    await mixed.start(undefined, [0]);
+    const { url } = mixed.nodes[0]!;
     await writeKinds(url, "new");
     t.like(await runCommand(backup, [join(home, "backup"), `--node=${url}`]), { exitCode: 0 });
     t.like(spawnSync(process.execPath, [...program, "restore", join(home, "backup"), `--data=${join(home, "node0")}`]), { status: 0 });
@@ -68,14 +69,14 @@ test.serial("once the level has risen, it is refused as a peer, and refuses the 
   await run(a, "SET k 1");
   await waitFor("the new level", async () => (await featuresOf(folder)).isLevelCurrent, { nodes: [a, b] });
   const old = await new NodeProcess(t, await freePort(), { name: "old", program, peers: [a.url] }).start();
-  await waitFor("the refusal", () => old.lines.some((line) => line.includes("works only with 0.14.0 or newer")), { nodes: [old, a] });
+  await waitFor("the refusal", () => old.lines.some((line) => line.includes("works only with 0.15.0 or newer")), { nodes: [old, a] });
   t.is(await run(old, "GET k"), "(nil)");
 
   const file = join(home, "backup");
   t.like(await runCommand(backup, [file, `--node=${a.url}`]), { exitCode: 0 });
   await a.end("SIGTERM");
   const errorOf = (...words: string[]) => spawnSync(process.execPath, [...program, ...words], { encoding: "utf8", timeout: 30_000 }).stderr;
-  t.regex(errorOf("restore", file, `--data=${join(home, "old")}`), /needs Concord 0\.14\.0/);
+  t.regex(errorOf("restore", file, `--data=${join(home, "old")}`), /needs Concord 0\.15\.0/);
   const [restored, rescued] = [join(home, "restored"), join(home, "rescued")];
   t.like(await runCommand(restore, [file, `--data=${restored}`]), { exitCode: 0 });
   t.like(await runCommand(restore, [folder, `--data=${rescued}`]), { exitCode: 0 });

@@ -1,6 +1,7 @@
 /**
  * The folders and backups of a release open whole. 0.6.0 is recorded in every mode. Another release keeps only the modes in which its files
- * differ: 0.3.0 has format 4 for partitions and agreed keys, 0.4.0 saves less about members and the primary, and 0.7.0 has one history.
+ * differ: 0.3.0 has format 4 for partitions and agreed keys, 0.4.0 saves less about members and the primary, 0.7.0 has one history, and
+ * 0.14.0 has terms or copies.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -13,7 +14,7 @@ import { startTestNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import type { KindReplies } from "./kinds.ts";
 import { helpersFor, ModeCluster, type Mode } from "./modes.ts";
-import { readRecorded, releasesWith, SEVENTH, SIXTH, unpacked } from "./releases.ts";
+import { FOURTEENTH, readRecorded, releasesWith, SEVENTH, SIXTH, unpacked } from "./releases.ts";
 
 interface Recorded {
   readonly ports: readonly number[];
@@ -23,6 +24,7 @@ interface Recorded {
 const FORMATS: Record<string, Partial<Record<Mode, number>>> = {
   [SIXTH]: { "plain-voters": 6, voters: 8 },
   [SEVENTH]: { "plain-voters": 10, voters: 12 },
+  [FOURTEENTH]: { unpartitioned: 15, agreed: 15, primary: 15, zones: 31, voters: 36 },
 };
 
 for (const release of releasesWith("modes.json")) {

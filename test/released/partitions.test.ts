@@ -1,9 +1,8 @@
 /** Data folders of released versions convert into partitions. */
-import { readFile } from "node:fs/promises";
-import { join } from "node:path";
 import test from "ava";
 import { readMerge } from "../../cmd/cli/settings.ts";
-import { MARKER_FILE, STORAGE_FORMAT } from "../../lib/storage/folder.ts";
+import { formatOf, STORAGE_FORMAT } from "../../lib/storage/folder.ts";
+import { compared } from "../support/explained.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { hashAt } from "../support/rings.ts";
 import { MERGE, readData, recordedData } from "./data.ts";
@@ -24,7 +23,7 @@ for (const end of ["stopped", "killed"] as const) {
         t.deepEqual({ ...(await readData(node.url)), ...unhashed }, { ...recorded, ...unhashed });
         t.is(await hashAt(node), node.kv.hash());
         await node.stop();
-        t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: STORAGE_FORMAT });
+        t.true(...compared((await formatOf(folder))!, ">=", STORAGE_FORMAT));
       }
     });
   }

@@ -219,7 +219,8 @@ async function responsesOf(program: readonly string[], name: string): Promise<Re
     await waitFor("a node to be ready", isReady, { nodes: [node] });
     return node;
   };
-  const alone = await start({ name });
+  // The default of the first releases, which their recorded requests exceed.
+  const alone = await start({ name }, ["--max-value=1MiB"]);
   const guarded = await start({}, [`--cluster-key-file=${await clusterKeyFile(t)}`, `--token-file=${await tokenFile(t)}`]);
   const peer = await start({ name: `${name}-peer` });
   // The address that the peer advertises.

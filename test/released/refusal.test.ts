@@ -9,7 +9,7 @@ import { contentOf, createProcessCluster, sameData } from "../support/process-cl
 import { NodeProcess } from "../support/processes.ts";
 import { createStar } from "../support/star.ts";
 import { waitFor } from "../support/wait.ts";
-import { NINTH, releasedProgram, TWELFTH } from "./releases.ts";
+import { releasedProgram, THIRTEENTH } from "./releases.ts";
 
 /** Two nodes with today's program, which are not started. The first is replaced by the old one. */
 type Pair = (t: ExecutionContext) => Promise<readonly NodeProcess[]>;
@@ -31,30 +31,30 @@ const atBroker: Pair = async (t) => {
 };
 
 const CASES = [
-  ["a peer of 0.9.0", NINTH, peers],
-  ["a peer of 0.12.0", TWELFTH, peers],
-  ["a peer of 0.12.0 with a cluster key", TWELFTH, signedPeers],
-  ["a hub of 0.12.0", TWELFTH, hubFirst],
-  ["a spoke of 0.9.0", NINTH, spokeFirst],
-  ["a node of 0.9.0 at a broker", NINTH, atBroker],
+  ["a peer", peers],
+  ["a peer with a cluster key", signedPeers],
+  ["a hub", hubFirst],
+  ["a spoke", spokeFirst],
+  ["a node at a broker", atBroker],
 ] as const;
 
-const CURE = /exchanges no data with \w+: it runs a version before 0\.13\.0.*Upgrade it, or forget it/;
+/** A hub or a broker that nobody has called counts as alone, and may have risen to its own release. */
+const CURE = /exchanges no data with \w+: it runs a version before 0\.1[45]\.0.*Upgrade (it|the other node), or/;
 
 const logged = (node: NodeProcess, pattern: RegExp) =>
   waitFor(`${node.name} to log ${pattern}`, () => node.lines.some((line) => pattern.test(line)), { nodes: [node] });
 
-for (const [name, release, createPair] of CASES)
-  test.serial(`${name} is refused until it is upgraded`, async (t) => {
+for (const [name, createPair] of CASES)
+  test.serial(`0.13.0: ${name} is refused until it is upgraded`, async (t) => {
     const [upgraded, today] = (await createPair(t)) as [NodeProcess, NodeProcess];
-    const old = new NodeProcess(t, upgraded.port, { ...upgraded.options, program: await releasedProgram(t, release) });
+    const old = new NodeProcess(t, upgraded.port, { ...upgraded.options, program: await releasedProgram(t, THIRTEENTH) });
     await (await old.start()).client.put("old", 1);
     await old.end("SIGTERM");
     await (await today.start()).client.put("today", 1);
     await old.start();
     await logged(today, CURE);
     if (createPair !== atBroker && createPair !== hubFirst)
-      await logged(old, /426: it works only with 0\.13\.0 or newer: upgrade this node/);
+      await logged(old, /426: it works only with 0\.1[45]\.0 or newer.*: upgrade this node/);
 
     // A write that waits for its second copy has been pushed to every peer that is up.
     for (const node of [old, today]) await send(node.url, "PUT", `/v1/kv/${node === old ? "old" : "today"}?w=2`, { body: "2" });

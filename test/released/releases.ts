@@ -41,6 +41,9 @@
  * Of 0.10.0 the flags and responses are kept. Its folders have the formats of 0.9.0.
  *
  * Of 0.11.0 to 0.13.0 the same files are kept, and their formats are also those of 0.9.0.
+ *
+ * Of 0.14.0 all files are kept but burst.br, gaps.br and plain-voters.br. zones.br has format 31 and voters.br 36. The other folders are of
+ * single nodes, which never raised their cluster level: they have format 15, and copies of the values whose TTL was changed.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -59,12 +62,12 @@ export const SIXTH = "6f281db";
 /** 0.7.0. Its voters keep one history. */
 export const SEVENTH = "ab0de46";
 
-/** The programs of 0.9.0 and 0.12.0 are kept to test that they are refused. */
-export const NINTH = "b69144e";
-export const TWELFTH = "f8436dc";
+/** The program of 0.13.0 is kept to test that it is refused, and to hold the cluster level of 0.14.0 back. */
+export const THIRTEENTH = "bcc098a";
 
-/** 0.13.0. */
-export const NEWEST = "bcc098a";
+export const FOURTEENTH = "298c57b";
+
+export const NEWEST = FOURTEENTH;
 
 /** The commits of the releases whose flags and responses are recorded. */
 export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes: true })

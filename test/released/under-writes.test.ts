@@ -2,7 +2,7 @@
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
-import { featuresOf } from "../../lib/storage/folder.ts";
+import { featuresOf, formatOf } from "../../lib/storage/folder.ts";
 import { compared, someOf } from "../support/explained.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { createProcessCluster } from "../support/process-clusters.ts";
@@ -10,7 +10,7 @@ import { NodeProcess, type ProcessOptions } from "../support/processes.ts";
 import { certificatesFor, clusterKeyFile } from "../support/secrets.ts";
 import { createStar } from "../support/star.ts";
 import { waitFor } from "../support/wait.ts";
-import { NEWEST, releasedProgram } from "./releases.ts";
+import { NEWEST, releasedProgram, THIRTEENTH } from "./releases.ts";
 import { createClient, type Client } from "../support/patience.ts";
 
 interface Setup {
@@ -88,11 +88,19 @@ async function keysAt({ store }: Client): Promise<Set<string>> {
   return keys;
 }
 
-for (const [name, setUp] of Object.entries(SETUPS))
-  test.serial(`${name}: no acknowledged write is lost, doubled or undone`, async (t) => {
-    const [{ nodes: today, ca }, program] = [await setUp(t), await releasedProgram(t, NEWEST)];
+/** `isHeldBack`: the cluster begins with 0.13.0, and its third node skips 0.14.0. The others then have not raised their level. */
+const CASES = [
+  ...Object.keys(SETUPS).map((name) => ({ name, isHeldBack: false })),
+  ...["the default mode", "a ring", "a primary", "voters"].map((name) => ({ name, isHeldBack: true })),
+];
+
+for (const { name, isHeldBack } of CASES)
+  test.serial(`${name}${isHeldBack ? ", whose level had not risen" : ""}: no acknowledged write is lost, doubled or undone`, async (t) => {
+    const [{ nodes: today, ca }, program] = [await SETUPS[name]!(t), await releasedProgram(t, NEWEST)];
     const released = today.map(({ port, options }) => new NodeProcess(t, port, { ...options, program }));
-    const nodes = [...released];
+    const older = isHeldBack ? await releasedProgram(t, THIRTEENTH) : undefined;
+    const nodes =
+      older === undefined ? [...released] : today.map(({ port, options }) => new NodeProcess(t, port, { ...options, program: older }));
     const clients = nodes.map(({ port, client }) => (ca === undefined ? client : createClient({ node: `https://127.0.0.1:${port}`, ca })));
     t.teardown(() => clients.forEach((client) => client.close()));
     const isWhole = async (client: Client) => {
@@ -108,7 +116,9 @@ for (const [name, setUp] of Object.entries(SETUPS))
     const writers = clients.map((client, at) => new Writer(client, `writer${at}`));
     t.teardown(() => Promise.all(writers.map((writer) => writer.stop())).then(() => undefined));
 
-    for (const next of [today[1]!, today[0]!, released[1]!, today[2]!, today[1]!]) {
+    const withWayBack = [today[1]!, today[0]!, released[1]!, today[2]!, today[1]!];
+    for (const next of isHeldBack ? [released[0]!, released[1]!, ...today.toReversed()] : withWayBack) {
+      if (isHeldBack && next === today[2]) t.true(...compared((await formatOf(today[0]!.options.folder!))!, "<=", 20));
       const at = nodes.findIndex(({ port }) => port === next.port);
       await nodes[at]!.end("SIGTERM");
       nodes[at] = next;

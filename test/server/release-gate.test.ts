@@ -5,10 +5,10 @@ import test from "ava";
 import { Context } from "../../lib/core/data/context.ts";
 import { LEVEL } from "../../lib/core/wire/extras.ts";
 import type { Ping } from "../../lib/core/wire/message.ts";
-import { UnstatedLevels } from "../../lib/core/wire/release-13.ts";
 import { EMPTY, HostilePeer, requestOf } from "../support/hostile-peer.ts";
 import { ROOT } from "../support/launch.ts";
 import { startTestNode } from "../support/nodes.ts";
+import { freePort } from "../support/ports.ts";
 
 const PING: Ping = { kind: "ping", exchange: 1, name: "other", address: "", instance: "instance", summary: EMPTY };
 
@@ -17,30 +17,18 @@ test("the level is the minor version", (t) => {
   t.is(LEVEL, Number(version.split(".")[1]));
 });
 
-test("a node answers the last release's level and higher ones, and refuses a lower one", async (t) => {
-  const [node, peer] = [await startTestNode(t), await HostilePeer.start(t)];
+test("a node answers the last release's level and higher ones, and refuses a lower one or none", async (t) => {
+  const peer = await HostilePeer.start(t);
+  // A node that waits for a peer does not rise by itself.
+  const node = await startTestNode(t, { peers: [`http://127.0.0.1:${await freePort()}`] });
   const statusesAt = async (level: number | undefined) => {
-    const ping = { ...PING, address: peer.url, extras: { level } };
-    const messages = [{ ...requestOf(new Context()), extras: { level, id: "stranger" } }, ...(level === undefined ? [] : [ping, ping])];
+    const ping = { ...PING, address: peer.url, instance: `level ${level ?? "no"}`, extras: { level } };
     const statuses: number[] = [];
-    for (const message of messages) statuses.push((await peer.send(node.url, message)).status);
+    for (const message of [{ ...requestOf(new Context()), extras: { level, id: "stranger" } }, ping, ping])
+      statuses.push((await peer.send(node.url, message)).status);
     return statuses;
   };
-  t.deepEqual(await statusesAt(undefined), [204], "a request without a level waits for its sender's ping");
-  t.deepEqual(await statusesAt(LEVEL - 2), [204, 204, 426]);
-  t.is(node.lines.filter((line) => line.includes("exchanges no data with other")).length, 1);
+  for (const level of [undefined, LEVEL - 2]) t.deepEqual(await statusesAt(level), [204, 204, 426]);
+  t.is(node.lines.filter((line) => line.includes("exchanges no data with other")).length, 2);
   for (const level of [LEVEL - 1, LEVEL + 1]) t.deepEqual(await statusesAt(level), [200, 200, 200]);
-});
-
-test("a node that cannot be asked for its version passes as a spoke, but its direct pong waits for an answer", async (t) => {
-  const statuses = [503, 503, 200];
-  const body = Buffer.from(JSON.stringify({ name: "other", version: "0.12.0" }));
-  const requestStatus = async () => ({ status: statuses.shift()!, body });
-  const levels = new UnstatedLevels({ requestStatus, clusterIds: () => [], isPinged: () => true });
-  const passed: string[] = [];
-  for (const kind of ["ping", "ping", "pong", "pong", "ping"] as const) {
-    levels.whenAsked("http://other", { ...PING, kind }, () => passed.push(`${kind} ${levels.ofPing(PING)}`));
-    await new Promise(setImmediate);
-  }
-  t.deepEqual([passed, statuses], [["ping 13", "ping 13", "pong 12", "ping 12"], []]);
 });

@@ -75,8 +75,8 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: "a write to an expired collection removes its members without proof",
     file: "lib/cluster/replica/copy.ts",
-    find: "level.isCurrent && !this.#proof.isProven(lifetime);",
-    replace: "!level.isCurrent && !this.#proof.isProven(lifetime);",
+    find: "(lifetime) => !this.#proof.isProven(lifetime);",
+    replace: "() => false;",
   },
   {
     name: "no extension voids a renewal",

@@ -241,6 +241,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     replace: "filter(({ instance, member }) => member?.isUp === true && !this.#upgraded.has(instance));",
   },
   {
+    plan: "rolling-upgrade",
+    name: "the processes that the last release lists as upgraded count for this release",
+    file: "lib/cluster/membership/cluster-level.ts",
+    find: "else if (extras?.level === LEVEL)",
+    replace: "else if (extras !== undefined)",
+  },
+  {
     plan: "unsaved-source",
     name: "a source is saved as a member only on the next tick",
     file: "lib/cluster/replica/member-exchange.ts",

@@ -5,13 +5,13 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
   {
     name: "terms: an extension copies the value, and so outlives a deletion",
     file: "lib/core/store/terms.ts",
-    find: "if (!store.level.isCurrent) return copyWithDeadline",
-    replace: "if (nowMs > 0) return copyWithDeadline",
+    find: "{ contentType, value, expiresAtMs, observed, isStored: true }",
+    replace: "{ contentType: groups[0]!.contentType, value: groups[0]!.value, expiresAtMs, observed: dotsOf(groups), isStored: true }",
   },
   {
     name: "terms: a write that keeps the TTL begins a life of its own",
     file: "lib/core/store/local-write.ts",
-    find: "return continued.length === 0 || !hasLives ?",
+    find: "return continued.length === 0 ?",
     replace: "return continued.length >= 0 ?",
     laws: "terms",
   },

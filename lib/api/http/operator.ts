@@ -51,12 +51,11 @@ export function createPrimaryRoute(primary: PrimaryAdmin | undefined): Handler {
   };
 }
 
-/** A key's name may be a secret, such as a session id. A status has it in two fields, and in quotes within its messages. */
+/** A key's name may be a secret, such as a session id. A status has it in one field, and in quotes within its messages. */
 export function statusJson(c: HttpContext, status: object): Response {
   if (c.get("mayNotSeeKeys") !== true) return json(c, status);
   const withoutKeys = (name: string, value: unknown): unknown => {
-    // A node of 0.13.0 reports `oversizedKey`.
-    if (name === "waitingKeys" || name === "oversizedKey") return Array.isArray(value) ? [] : undefined;
+    if (name === "waitingKeys") return [];
     return typeof value === "string" ? value.replace(/"(?:[^"\\]|\\.)*"/g, '"…"') : value;
   };
   return json(c, JSON.stringify(status, withoutKeys));

@@ -34,7 +34,7 @@ export function overriding(value: KvValue, properties: Partial<KvValue>): KvValu
 /** The version vector covers all types. The second list says that some were hidden, and names the hidden values of the key's own entry. */
 export function tokenOfState(state: KeyState, store: Store, seen: readonly Dot[] = seenDots(state, store.context)): string {
   const token = collectionToken(store, state, seen);
-  if (!state.hidesOthers || store.level.isHeldBack) return token;
+  if (!state.hidesOthers) return token;
   return withHidden(token, store.options.digestKey, state.key, dotsOf(state.spared));
 }
 

@@ -26,8 +26,6 @@ import { CollectionValue, tokenOfState } from "./collection-value.ts";
 export interface ShowOptions {
   readonly digestKey: DigestKey;
   readonly policies: Policies;
-  /** 0.13.0 refuses a token with two lists, so while it holds the level back, a token shows all values. */
-  readonly level: Store["level"];
   readonly nowMs: number;
   /** Joins what the key's own values show with its member entries. */
   readonly withMembers?: (key: EntryKey, own: Siblings, shown: KvValue | undefined) => KvValue | undefined;
@@ -101,8 +99,8 @@ export class KvView implements KvValue {
   }
 
   get token(): string {
-    const { digestKey, policies, level, nowMs } = this.#options;
-    const spared = this.#held.length > 1 && !level.isHeldBack ? sparedAmong(policies.of(this.#key), this.#held, nowMs) : NO_SIBLINGS;
+    const { digestKey, policies, nowMs } = this.#options;
+    const spared = this.#held.length > 1 ? sparedAmong(policies.of(this.#key), this.#held, nowMs) : NO_SIBLINGS;
     if (spared.length === 0) return tokenOf(digestKey, this.#key, this.#held);
     return withHidden(tokenOf(digestKey, this.#key, remove(this.#held, dotsOf(spared))), digestKey, this.#key, dotsSeenIn(spared));
   }
@@ -185,7 +183,7 @@ export class WrittenValues {
 function pendingValue(store: Store, key: EntryKey, nowMs: number): KvValue | undefined {
   const state = store.collections.has(key) ? pendingState(store, key, nowMs) : undefined;
   if (state?.isString === false) return state.source && new CollectionValue(state, store, nowMs);
-  return show({ digestKey: store.options.digestKey, policies: store.policies, level: store.level, nowMs }, key, store.read(key));
+  return show({ digestKey: store.options.digestKey, policies: store.policies, nowMs }, key, store.read(key));
 }
 
 /** The error for a rejected write. If the write was stored anyway, the error carries its tokens, so that the client can retry safely. */

@@ -2,9 +2,11 @@
  * The cluster level is the release whose stored forms all members can read. It rises once every member runs this release, and never falls.
  * A node writes the new forms only at that level, and older nodes are then refused (lib/server/links/release-gate.ts).
  *
- * A node that has no other member stays below. It needs no new form, and may be an emptied hub whose spokes still run the last release.
+ * A node that knows of no other rises by itself. It waits a little first, because it may be an emptied hub whose spokes still run the last
+ * release, and are about to call.
  */
 import type { Output } from "../../core/interface/output.ts";
+import type { Now } from "../../core/ports.ts";
 import { LEVEL, type Extras } from "../../core/wire/extras.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { Holder } from "./contacts.ts";
@@ -13,6 +15,10 @@ export interface ClusterLevelDeps {
   readonly self: { readonly instance: string };
   /** The other members, each with its latest process. */
   readonly members: () => readonly (Holder & { readonly instance: string })[];
+  /** Whether a configured address has never answered, a broker has not named its nodes, or sites may call a new hub. */
+  readonly expectsOthers: () => boolean;
+  /** From this monotonic time on, a node that nobody has called counts as alone. */
+  readonly aloneFromMs: number;
 }
 
 export class ClusterLevel {
@@ -41,9 +47,9 @@ export class ClusterLevel {
     return this.#isCurrent ? [] : this.#deps.members().filter(({ instance }) => !this.#upgraded.has(instance));
   }
 
-  /** Whether a member may run the last release. A lone node is below the level, but nobody holds it back. */
-  get isHeldBack(): boolean {
-    return !this.#isCurrent && this.behind.length > 0;
+  /** Whether the level is current although the node has no members. */
+  get hasRisenAlone(): boolean {
+    return this.#isCurrent && this.#deps.members().length === 0;
   }
 
   /** True once after the rise. The caller must record it in the folder before it writes the batch. */
@@ -57,14 +63,16 @@ export class ClusterLevel {
   onMessage({ extras }: Message): void {
     if (this.#isCurrent) return;
     if (clusterLevelIn(extras) >= LEVEL) this.#rise();
-    else for (const instance of extras?.upgraded ?? []) this.#upgraded.add(instance);
+    // The list of an older node names the processes that run its own release.
+    else if (extras?.level === LEVEL) for (const instance of extras.upgraded ?? []) this.#upgraded.add(instance);
   }
 
-  onTick(): void {
+  onTick({ monotonicMs }: Now): void {
     if (this.#isCurrent) return;
     const instances = this.#deps.members().map(({ instance }) => instance);
     this.#upgraded = new Set(instances.filter((instance) => this.#upgraded.has(instance)));
-    if (instances.length > 0 && this.behind.length === 0) this.#rise();
+    const isReady = instances.length > 0 ? this.behind.length === 0 : monotonicMs >= this.#deps.aloneFromMs && !this.#deps.expectsOthers();
+    if (isReady) this.#rise();
   }
 
   /** Requests and pongs name the sender's release already. Other replies need it only if the sender of `request` has yet to rise. */

@@ -10,7 +10,6 @@ import type { Extras, VoterExtras } from "../../core/wire/extras.ts";
 import { sameClaim, type Claim } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat, Ping, PushAck } from "../../core/wire/message.ts";
 import { isUnder, type Point } from "../../core/wire/point.ts";
-import { isBare } from "../../core/wire/release-13.ts";
 import type { Peer } from "../membership/peer.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Announcer, type News } from "./announcer.ts";
@@ -167,7 +166,6 @@ export class PrimaryMode {
   }
 
   onPing(ping: Ping, member: Peer, { monotonicMs }: Now): void {
-    if (isBare(ping)) return;
     const { kind, extras } = ping;
     const peer = this.#peerOf(member, monotonicMs);
     peer.options = extras?.primary;

@@ -174,7 +174,7 @@ export class Reads {
       if (held !== undefined) return { outputs: held, merged: [] };
       const read = this.#waiting.get(this.#tickets.get(exchange) ?? -1);
       if (read?.pending.get(from) !== exchange || entry.key !== read.key) return { outputs: [], merged: [] };
-      if (isFrozen || read.fetch?.isWanted?.(siblingsIn(entry.record)) === false) return { outputs: this.onPeerFailed(from), merged: [] };
+      if (isFrozen) return { outputs: this.onPeerFailed(from), merged: [] };
       if (this.#store.history !== undefined) return { outputs: this.#awaitWrites(read, from, entry), merged: [] };
       const { memberSum, memberEntries } = answer.extras ?? {};
       const lacksPage = memberSum !== undefined && memberEntries === undefined;

@@ -20,7 +20,7 @@ export interface Meta {
   readonly keyFingerprint: string;
   /** The number of seen writes that are replaced or deleted. */
   readonly gone: number;
-  /** Stored only if there are any, so that 0.13.0 can read the record until the cluster level rises. */
+  /** Stored only if there are any. */
   readonly terms: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Copies of a value under a new dot (lib/core/data/touched.ts). A copy converts a JSON value into the base of a collection. Below the
- * cluster level it also changes a TTL, as 0.13.0 does, and such copies may be stored for good.
+ * Copies of a value under a new dot (lib/core/data/touched.ts). A copy converts a JSON value into the base of a collection. Up to
+ * 0.14.0 a copy could also change a TTL, and such copies may be stored for good.
  *
  * A copy must not bring back a value that was deleted or replaced meanwhile, so a node that has seen the original go deletes the copy.
  */

@@ -1,14 +1,11 @@
 /** The writes that add a term to a key (lib/core/data/lives.ts). */
 import { compareDots, includesDot, sameDot, type Dot } from "../data/dot.ts";
-import { byTime, dotsOf, hasEnded, type Sibling, type Siblings } from "../data/entry.ts";
+import { dotsOf, hasEnded, type Sibling, type Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { groupsIn, isCounter, isTerm, isZero, mergingOf, statedMsOf, termFor, withoutTerms } from "../data/lives.ts";
-import { isMemberKey } from "../data/reserved-keys.ts";
-import { asMergeable } from "../policy/policy.ts";
 import { plainNumberIn, zeroAfter } from "../policy/stored.ts";
 import { hasDiskSpace } from "../rows/disk-space.ts";
 import type { Change, LocalWrite } from "./change.ts";
-import { byOriginal } from "./copies.ts";
 import type { Store } from "./store.ts";
 
 /**
@@ -16,20 +13,9 @@ import type { Store } from "./store.ts";
  * shown. `before`: all siblings of the key, if the caller has read them.
  */
 export function setDeadline(store: Store, key: EntryKey, groups: Siblings, expiresAtMs: number, nowMs: number, before?: Siblings): Change {
-  const values = withoutTerms(groups);
-  if (!store.level.isCurrent) return copyWithDeadline(store, key, values, expiresAtMs, nowMs);
-  const { contentType, value } = termFor(values);
+  const { contentType, value } = termFor(withoutTerms(groups));
   const observed = dotsOf(groups.filter((one) => isTerm(one) && !isZero(one)));
   return store.put(key, { contentType, value, expiresAtMs, observed, isStored: true }, nowMs, before);
-}
-
-/** 0.13.0 would serve a term as a value. A number whose new dot would make it count twice is converted to the format of its merge policy. */
-function copyWithDeadline(store: Store, key: EntryKey, values: Siblings, expiresAtMs: number, nowMs: number): Change {
-  const changes = byOriginal(values.toSorted(byTime)).map((copies) => {
-    const { contentType, value } = isMemberKey(key) ? copies[0]! : asMergeable(store.policies.of(key), copies[0]!);
-    return store.put(key, { contentType, value, expiresAtMs, observed: dotsOf(copies), isStored: true, copies }, nowMs);
-  });
-  return changes.reduce(inOneChange);
 }
 
 /** A client's write. A concurrent increment may have copied a TTL that this write removes, so a number or a merged value gets a PERSIST. */
@@ -37,7 +23,7 @@ export function putValue(store: Store, key: EntryKey, write: LocalWrite, nowMs: 
   const change = store.put(key, write, nowMs, before);
   const isReplacedTtl = (old: Sibling): boolean =>
     (isTerm(old) ? statedMsOf(old) === 0 && !isZero(old) : old.expiresAtMs > nowMs) && includesDot(change.entry.gone, old.dot);
-  if (write.expiresAtMs !== 0 || !change.before.some(isReplacedTtl) || !store.level.isCurrent || store.history !== undefined) return change;
+  if (write.expiresAtMs !== 0 || !change.before.some(isReplacedTtl) || store.history !== undefined) return change;
   const written = change.after.find(({ dot }) => sameDot(dot, change.dot))!;
   if (statedMsOf(written) !== 0 || (mergingOf(written) ?? plainNumberIn(written)) === undefined) return change;
   return { ...inOneChange(change, setDeadline(store, key, [written], 0, nowMs, change.after)), dot: change.dot, spared: change.spared };
@@ -51,7 +37,7 @@ export function deleteValue(store: Store, key: EntryKey, observed: readonly Dot[
   const named =
     zeros.length === 0 ? observed : (observed ?? [...dotsOf(before), ...store.quarantine.lostDots(key)]).filter((dot) => !isKept(dot));
   const change = store.remove(key, named, nowMs, before);
-  if (change === undefined || !store.level.isCurrent || store.history !== undefined) return change;
+  if (change === undefined || store.history !== undefined) return change;
   const deleted = before.filter((one) => isCounter(one) && !hasEnded(one, nowMs) && includesDot(change.entry.gone, one.dot));
   if (deleted.length === 0) return change;
   const { contentType, value } = zeroAfter([...deleted, ...zeros], store.stamps.latest);

@@ -25,7 +25,7 @@ export function isRecipient({ are, ids }: Recipients, id: string): boolean {
 }
 
 /** One bit for each flag. */
-export function writeFlags(writer: ByteWriter, flags: readonly boolean[]): void {
+function writeFlags(writer: ByteWriter, flags: readonly boolean[]): void {
   for (let at = 0; at < flags.length; at += 8)
     writer.uint8(flags.slice(at, at + 8).reduce((byte, is, bit) => byte | (Number(is) << bit), 0));
 }
@@ -34,7 +34,7 @@ export function writeFlags(writer: ByteWriter, flags: readonly boolean[]): void 
 const FLAG_BYTES_MAX = 128;
 
 /** Reads to the end of the field. Further flags fill the last byte, and are false. */
-export function readFlags(reader: ByteReader): boolean[] {
+function readFlags(reader: ByteReader): boolean[] {
   const bytes = Array.from({ length: Math.min(reader.left, FLAG_BYTES_MAX) }, () => reader.uint8());
   return bytes.flatMap((byte) => Array.from({ length: 8 }, (_, bit) => ((byte >> bit) & 1) === 1));
 }

@@ -31,7 +31,7 @@ export interface HttpLinks {
 export function createHttpLinks(node: Node, clock: Clock, log: Log, options: HttpTransportOptions, limits: LinkLimits = {}): HttpLinks {
   const { membership, self } = node.replica;
   const http = createHttpTransport({ ...options, id: () => formatIncarnation(self.id) });
-  const releaseGate = new ReleaseGate(node, http, log);
+  const releaseGate = new ReleaseGate(node, log);
   const reversePolling = new ReversePolling({
     address: options.address,
     transport: http,

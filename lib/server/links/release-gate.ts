@@ -5,14 +5,16 @@
 import type { Node } from "../../cluster/node/node.ts";
 import type { Log } from "../../core/ports.ts";
 import { rowOf, type Message, type Ping } from "../../core/wire/message.ts";
-import { UnstatedLevels } from "../../core/wire/release-13.ts";
-import type { HttpTransport } from "../../net/transport/http.ts";
 import type { Attention } from "../../core/interface/problems.ts";
 import { BoundedMap } from "../../core/bounded-map.ts";
 
 /** A refusal is reported for this long after the node's last ping. */
 const REPORT_MS = 120_000;
 const REFUSALS_MAX = 64;
+
+const CURE_OF_LONE_NODE =
+  "A node that has run without peers joins only nodes of its own release. Upgrade the other node, or start this one on an empty folder " +
+  "and with --peers or --join";
 
 type Reply = (message: Message | undefined) => void;
 
@@ -25,30 +27,27 @@ interface Refusal {
 export class ReleaseGate {
   readonly #node: Node;
   readonly #log: Log;
-  readonly #unstated: UnstatedLevels;
   /** By the node's name. */
   readonly #refusals = new BoundedMap<string, Refusal>(REFUSALS_MAX);
 
-  constructor(node: Node, http: Pick<HttpTransport, "request">, log: Log) {
-    const { members } = node.replica;
+  constructor(node: Node, log: Log) {
     this.#node = node;
     this.#log = log;
-    this.#unstated = new UnstatedLevels({
-      requestStatus: (address) => http.request(address, { method: "GET", path: "/status" }),
-      clusterIds: () => members.cluster.ids,
-      isPinged: (id) => members.isPinged(id),
-    });
   }
 
   receive(from: string, message: Message, reply?: Reply): void {
-    if (message.kind !== "ping" && message.kind !== "pong") return this.#receiveOther(from, message, reply);
-    if (message.extras?.level !== undefined) return this.#receivePing(from, message, reply);
-    this.#unstated.whenAsked(from, message, () => this.#receivePing(from, message, reply));
+    if (message.kind === "ping" || message.kind === "pong") this.#receivePing(from, message, reply);
+    else this.#receiveOther(from, message, reply);
   }
 
   /** The refused node logs this. */
   get advice(): string {
-    return `it works only with 0.${this.#oldest}.0 or newer: upgrade this node`;
+    const reason = this.#hasRisenAlone ? ", because it has run without peers" : "";
+    return `it works only with 0.${this.#oldest}.0 or newer${reason}: upgrade this node`;
+  }
+
+  get #hasRisenAlone(): boolean {
+    return this.#node.replica.members.level.hasRisenAlone;
   }
 
   get #oldest(): number {
@@ -73,22 +72,26 @@ export class ReleaseGate {
     else reply?.(undefined);
   }
 
-  /** A reply needs no check: requests go only to nodes whose pong has passed. */
+  /** A reply needs no check: requests go only to nodes whose pong has passed. A publication names no level, and carries no key. */
   #receiveOther(from: string, message: Message, reply: Reply | undefined): void {
     const isReply = rowOf(message.kind).answer === undefined;
-    if (isReply || (message.extras?.level ?? this.#unstated.ofOther(message) ?? 0) >= this.#oldest)
-      this.#node.receive(from, message, reply);
+    if (isReply || message.kind === "publish" || this.#isRecent(message)) this.#node.receive(from, message, reply);
     else reply?.(undefined);
+  }
+
+  #isRecent({ extras }: Message): boolean {
+    return (extras?.level ?? 0) >= this.#oldest;
   }
 
   /** Also records the verdict, and logs a new refusal. */
   #whyRefused(ping: Ping): string | undefined {
-    const { name, instance, extras } = ping;
-    if ((extras?.level ?? this.#unstated.ofPing(ping)) >= this.#oldest) {
+    const { name, instance } = ping;
+    if (this.#isRecent(ping)) {
       this.#refusals.delete(name);
       return undefined;
     }
-    const why = `it runs a version before 0.${this.#oldest}.0, which this node does not work with. Upgrade it, or forget it`;
+    const cure = this.#hasRisenAlone ? CURE_OF_LONE_NODE : "Upgrade it, or forget it";
+    const why = `it runs a version before 0.${this.#oldest}.0, which this node does not work with. ${cure}`;
     const text = `This node exchanges no data with ${name}: ${why}.`;
     if (this.#refusals.get(name)?.instance !== instance) this.#log.write("warn", text);
     this.#refusals.set(name, { instance, text, atMs: performance.now() });

@@ -1,10 +1,11 @@
 /**
- * A rolling upgrade. A process of the last release names no level, and never rises.
+ * A rolling upgrade. A process of the last release never rises. Like one whose own upgrade was not complete, it lists processes as upgraded.
  *
  *   level-early   no node records the new cluster level while the latest process of a member is old
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { Output } from "../../core/interface/output.ts";
+import { LEVEL } from "../../core/wire/extras.ts";
 import type { Events } from "../events.ts";
 import { intercept } from "../intercept.ts";
 import type { Plan } from "../plan.ts";
@@ -35,7 +36,7 @@ export class Upgrade {
     if (this.#world.events.nowMs >= (this.#upgradedMsOf(name) ?? 0)) return;
     this.old.add(name);
     for (const method of ["onTick", "onMessage"] as const) intercept(level, method, () => undefined);
-    intercept(level, "withLevel", (_, outputs) => outputs.map(withoutLevel));
+    intercept(level, "withLevel", (_, outputs) => outputs.map(withLastLevel));
   }
 
   onSaved(name: string): void {
@@ -48,7 +49,7 @@ export class Upgrade {
   }
 }
 
-function withoutLevel(output: Output): Output {
+function withLastLevel(output: Output): Output {
   if (output.type !== "send" && output.type !== "reply") return output;
-  return { ...output, message: { ...output.message, extras: { ...output.message.extras, level: undefined } } };
+  return { ...output, message: { ...output.message, extras: { ...output.message.extras, level: LEVEL - 1 } } };
 }

@@ -1,6 +1,6 @@
 /**
  * Up to 0.3.0, the data file's index had one row for each dot. A compaction copies those rows into a new file, which groups them in blocks
- * (../row-format/index-block.ts). Converting in place would need less room, but a kill would leave a mixture that 0.13.0 misreads.
+ * (../row-format/index-block.ts). Converting in place would need less room, but a kill would leave a mixture of both.
  */
 import { ENTRY, INDEX, prefixEnd } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";

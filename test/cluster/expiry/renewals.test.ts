@@ -178,14 +178,3 @@ test("a dead member holds back only the windows of a limiter that it may have se
   await cluster.pass(MINUTE_MS);
   t.deepEqual([storedValuesOf(cluster, key), cluster.heldAt("n1"), cluster.kv("n1").count({ prefix: key }).count], [[6, 6], { n3: 3 }, 0]);
 });
-
-test("no renewal is written while a member runs the last release", async (t) => {
-  const cluster = await SessionCluster.started(listing(2).map((node, at) => ({ ...node, upgradedMs: at * DAY_MS })));
-  await cluster.create("n1", CARTS, 1_000);
-  await cluster.pass(1_000);
-  await cluster.run(
-    "n1",
-    CARTS.map((key) => setField(key, "new")),
-  );
-  t.deepEqual(storedValuesOf(cluster, CARTS[0]!), [2, 2]);
-});

@@ -17,11 +17,6 @@ export function sessions(count: number, name = "s"): string[] {
   return keys(count, `sliding/${name}`);
 }
 
-/** The cluster level never rises, so a write to an expired collection asks the peers instead of leaving a renewal. */
-export function belowLevel(nodes: readonly PlannedNode[]): PlannedNode[] {
-  return nodes.map((node) => ({ ...node, upgradedMs: Infinity }));
-}
-
 export function setField(key: string, name: string, ttlMs?: number): KvOperation {
   const changes = [{ kind: "set", name: Buffer.from(name), value: Buffer.from("1") }] as const;
   return { key, value: undefined, ttlMs, collection: { type: "hash", changes } };

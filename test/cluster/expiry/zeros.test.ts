@@ -5,7 +5,7 @@ import { ConcordError } from "../../../lib/core/errors.ts";
 import { starOf } from "../../../lib/sim/generate/star.ts";
 import { holds } from "../../support/property.ts";
 import { listing } from "../../support/virtual-cluster.ts";
-import { belowLevel, DAY_MS, HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster } from "./sessions.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster } from "./sessions.ts";
 import { ZERO_LAWS } from "./zero-laws.ts";
 
 for (const { title, property, numRuns } of ZERO_LAWS) test.serial(title, (t) => holds(t, property, { numRuns }));
@@ -93,11 +93,5 @@ test("a hub removes a zero although its sites never call at the same time", asyn
     cluster.stop(site);
   }
   await cluster.pass(MINUTE_MS);
-  t.deepEqual(storing(cluster), []);
-});
-
-test("below the cluster level, a deletion leaves no zero", async (t) => {
-  const cluster = await SessionCluster.started(belowLevel(listing(2)));
-  await cluster.run("n1", [add(100), DELETE]);
   t.deepEqual(storing(cluster), []);
 });

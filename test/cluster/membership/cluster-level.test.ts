@@ -69,14 +69,36 @@ test("a first node that returns empty and upgraded waits for the old nodes that 
   const heal = cluster.isolate("n1");
   cluster.wipe("n1");
   await cluster.start("n1");
-  await cluster.pass(10_000);
+  await cluster.pass(2_000);
   heal();
-  await cluster.pass(30_000);
+  await cluster.pass(60_000);
   t.deepEqual(risenIn(cluster), []);
 });
 
+test("a new hub with a cluster's name waits for its sites, and rises at its next start if none has called", async (t) => {
+  const cluster = new VirtualCluster([{ ...listing(1)[0]!, peers: [], upgradedMs: 0 }]);
+  cluster.world.clusterName = "shops";
+  await cluster.start("n1");
+  await cluster.pass(600_000);
+  t.deepEqual(risenIn(cluster), []);
+  await upgrade(cluster, ["n1"]);
+  t.deepEqual(risenIn(cluster), ["n1"]);
+});
+
+for (const [name, peers, risen] of [
+  ["without peers rises by itself", [], ["n1"]],
+  ["that lists only itself rises too", ["n1"], ["n1"]],
+  ["whose only peer has never answered does not rise", ["nobody"], []],
+] as const)
+  test(`a node ${name}`, async (t) => {
+    const cluster = new VirtualCluster([{ ...listing(1)[0]!, peers, upgradedMs: 0 }]);
+    await cluster.start("n1");
+    await cluster.pass(60_000);
+    t.deepEqual(risenIn(cluster), risen);
+  });
+
 test("a node adopts the level from the answer to its request", (t) => {
-  const deps = { self: { instance: "instance" }, members: () => [] };
+  const deps = { self: { instance: "instance" }, members: () => [], expectsOthers: () => false, aloneFromMs: 0 };
   const [risen, behind] = [new ClusterLevel(deps, true), new ClusterLevel(deps, false)];
   const request = { kind: "read-request", exchange: 1, key: "k", held: [], extras: { level: risen.value } } as const;
   const [asked] = behind.withLevel([{ type: "send", to: "n1", message: request }], undefined) as { message: Message }[];

@@ -10,9 +10,10 @@ import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { createMemoryNetwork } from "../../support/memory-network.ts";
+import { changeTtlsByCopy } from "../../support/old-copies.ts";
 import { damage, inconsistencies, json, openTestStore } from "../../support/stores.ts";
 
-/** Nodes below the cluster level, where a change of a TTL copies the value. Only those that `meet` names can reach each other. */
+/** Only the nodes that `meet` names can reach each other. */
 async function createNodes(names: readonly string[], afterTick?: () => void) {
   const [clock, network] = [createClock(), createMemoryNetwork()];
   const storages = names.map(() => createMemoryStorage());
@@ -28,7 +29,6 @@ async function createNodes(names: readonly string[], afterTick?: () => void) {
     }
     for (const name of names) network.detach(name);
   };
-  for (const { node } of nodes) node.replica.store.level = { isCurrent: false, isHeldBack: true };
   await meet(...nodes);
   return { nodes, storages, clock, meet };
 }
@@ -41,18 +41,25 @@ async function scrub({ node, kv }: DrivenNode): Promise<void> {
   }
 }
 
-const loss = fc.record({ isNew: fc.boolean(), touches: fc.nat(2), laterTouches: fc.nat(1), isDeleted: fc.boolean() });
+const loss = fc.record({
+  isNew: fc.boolean(),
+  touches: fc.nat(2),
+  laterTouches: fc.nat(1),
+  isDeleted: fc.boolean(),
+  isCopied: fc.boolean(),
+});
 
-const lostValue = fc.asyncProperty(loss, async ({ isNew, touches, laterTouches, isDeleted }) => {
+const lostValue = fc.asyncProperty(loss, async ({ isNew, touches, laterTouches, isDeleted, isCopied }) => {
   const { nodes, storages, meet } = await createNodes(["damaged", "intact", "third"]);
   const [damaged, intact, third] = nodes as [DrivenNode, DrivenNode, DrivenNode];
+  if (isCopied) for (const { node } of nodes) changeTtlsByCopy(node.replica.store);
   const touch = async ({ kv }: DrivenNode, times: number): Promise<void> => {
     for (let left = times; left > 0; left--) await kv.write([{ key: "k", value: undefined, touch: true, ttlMs: left * 3_600_000 }]);
   };
   await damaged.kv.write(["k", "other"].map((key) => ({ key, value: Buffer.from("1") })));
   await touch(damaged, touches);
   await meet(damaged, intact);
-  assert.equal(intact.node.replica.store.read("k")[0]!.touched !== undefined, touches > 0);
+  assert.equal(intact.node.replica.store.read("k")[0]!.touched !== undefined, isCopied && touches > 0);
   damage(storages[0]!, entryAt("k"), 60);
   await scrub(damaged);
   await touch(intact, laterTouches);

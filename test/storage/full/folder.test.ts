@@ -29,7 +29,7 @@ test("folder: created with its parents, private to the user, and marked", async 
   const folder = join(await temporaryFolder(t), "one", "two");
   await fillOnce(folder);
   t.deepEqual((await readdir(folder)).sort(), [MARKER_FILE, WAL_FILE, "data.mdb", "lock.mdb"]);
-  t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { name: "concord storage", format: 15 });
+  t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { name: "concord storage", format: 31 });
   t.is((await stat(folder)).mode & 0o077, 0);
   for (const name of ["data.mdb", WAL_FILE]) t.is((await stat(join(folder, name))).mode & 0o077, 0, name);
 });
@@ -87,8 +87,8 @@ test("folder: a foreign folder is rejected and left unchanged", async (t) => {
 
 test("folder: a newer format is rejected with both format numbers", async (t) => {
   const folder = await temporaryFolder(t);
-  await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 37 }));
-  await refused(t, folder, "newer-format", /newer Concord \(storage format 37; this one reads 36 at most\): use that version/);
+  await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 53 }));
+  await refused(t, folder, "newer-format", /newer Concord \(storage format 53; this one reads 52 at most\): use that version/);
 });
 
 for (const marker of [
@@ -189,7 +189,7 @@ test("folder: a process that found it empty keeps the format and the data file o
   await setFeatures(faster, { hasVoters: true });
   await cp(faster, folder, { recursive: true });
   await slower.markAsOurs();
-  t.is(await formatOf(folder), 16);
+  t.is(await formatOf(folder), 32);
   await writeFile(join(folder, "data.mdb"), Buffer.alloc(8_192));
   await t.throwsAsync(probeOrRemake(folder, slower.fresh), { code: "damaged" });
   t.true(...including(await readdir(folder), "data.mdb"));

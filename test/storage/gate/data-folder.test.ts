@@ -87,7 +87,7 @@ test("data folder: format 1 opens and is upgraded, so that older programs reject
   const marker = join(folder, MARKER_FILE);
   await writeFile(marker, (await readFile(marker, "utf8")).replace('"format":15', '"format":1'));
   const storage = await openDiskStorage({ folder });
-  t.like(JSON.parse(await readFile(marker, "utf8")), { format: 15 });
+  t.like(JSON.parse(await readFile(marker, "utf8")), { format: 31 });
   await storage.write([put("b", "new")]);
   t.deepEqual(rowsOf(storage, "a", "z"), [
     ["a", "old"],

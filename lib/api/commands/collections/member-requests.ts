@@ -16,7 +16,6 @@ import { GROUP_MARK } from "../../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Collection, CollectionMember, CollectionType, MemberChange } from "../../../core/interface/collections.ts";
 import { jsonDepthMax, validateJson } from "../../../core/json/json.ts";
-import { NAME_OF_MEMBER_EDITS } from "../../../core/wire/release-13.ts";
 import { cardinalityOf } from "../binary/hyperloglogs.ts";
 import { ONE_KEY, type Command, type CommandContext } from "../command.ts";
 import { parseGlob, type Glob } from "../glob.ts";
@@ -100,9 +99,6 @@ const PAGE_BYTES_MAX = 1024 * 1024;
 export const READ_MEMBERS = jsonCommand("READMEMBERS", "read", "Returns a page of members", readPage);
 
 export const CHANGE_MEMBERS = jsonCommand("CHANGEMEMBERS", "change", "Removes and sets members", change);
-
-/** For a request with `expect`, `format` or `expiresWith`. */
-export const EDIT_MEMBERS = { ...CHANGE_MEMBERS, name: NAME_OF_MEMBER_EDITS };
 
 /** An error's first word is its code, which would otherwise be lost between nodes. */
 function jsonCommand<Request>(

@@ -2,21 +2,23 @@
 import { ConcordError } from "../../../core/errors.ts";
 import { ElsewhereError } from "../../../core/routing/spread.ts";
 import { collect, type Steps } from "../../../core/steps.ts";
-import { CHANGE_MEMBERS, EDIT_MEMBERS, READ_MEMBERS } from "../collections/member-requests.ts";
+import { CHANGE_MEMBERS, READ_MEMBERS } from "../collections/member-requests.ts";
 import { RESTORE_DEADLINE } from "../collections/pops.ts";
 import { checkArity, keysOf, type CommandContext } from "../command.ts";
 import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
 import { WATCH_AT_HOLDER } from "../transactions/transaction.ts";
+import { NAME_OF_MEMBER_EDITS } from "../../../core/wire/release-14.ts";
 import { inTurns } from "../../../runtime/turns.ts";
 import { WAIT_AT_HOLDER } from "./copies.ts";
 import { decodeForwarded, encodeForwardedReply, MISSING_SCRIPT, type Forwarded } from "./forwarded.ts";
 import { errorReplyOf, runInOrder, type Piped } from "./in-order.ts";
 
 const BETWEEN_NODES = new Map(
-  [WAIT_AT_HOLDER, WATCH_AT_HOLDER, RESTORE_DEADLINE, READ_MEMBERS, CHANGE_MEMBERS, EDIT_MEMBERS].map((command) => [command.name, command]),
+  [WAIT_AT_HOLDER, WATCH_AT_HOLDER, RESTORE_DEADLINE, READ_MEMBERS, CHANGE_MEMBERS].map((command) => [command.name, command]),
 );
+BETWEEN_NODES.set(NAME_OF_MEMBER_EDITS, CHANGE_MEMBERS);
 
 /** Rejects with `elsewhere`, having written nothing, if this node does not store the keys. */
 export async function runForwarded(store: CommandContext, request: Uint8Array): Promise<Uint8Array> {

@@ -4,7 +4,6 @@ import type { Output } from "../../../core/interface/output.ts";
 import type { Now } from "../../../core/ports.ts";
 import type { Ping } from "../../../core/wire/message.ts";
 import { RING_RECEIPTS_MAX, type RingReport } from "../../../core/wire/ring-report.ts";
-import { isBare } from "../../../core/wire/release-13.ts";
 import type { Peer } from "../../membership/peer.ts";
 import { refusedOf } from "../../repair/puller.ts";
 import { LAYOUT_ADVICE } from "../../replica/full-copy.ts";
@@ -53,7 +52,6 @@ export class Reports {
   receive(ping: Ping, member: Peer, now: Now): Output[] {
     const { node, layout, peers, copies, repairs, announcer } = this.#deps;
     const report = ping.extras?.ring;
-    if (isBare(ping)) return [];
     this.#reconciler.schedule();
     const why = this.#whyOtherLayout(report);
     const outputs = node.members.noteLayout(member, ping, why);

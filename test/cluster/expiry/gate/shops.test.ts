@@ -5,19 +5,19 @@ import { starOf } from "../../../../lib/sim/generate/star.ts";
 import { longTestIf } from "../../../support/long.ts";
 import { joining } from "../../../support/virtual-cluster.ts";
 import { UNKNOWN_SITES } from "../../../../lib/core/wire/member-gossip.ts";
-import { belowLevel, DAY_MS, HOUR_MS, MINUTE_MS, SessionCluster, sessions, setField } from "../sessions.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS, SessionCluster, sessions, setField } from "../sessions.ts";
 
 const CARTS = sessions(4);
 const LONG_MS = 100 * DAY_MS;
 const SHOPS = ["s1", "s2", "s3"];
 
 /** The hubs h1 and h2, and shops that share an address. Only the first `running` shops are started. `id`: the `--id` of them all. */
-async function started(hubCount: number, running = SHOPS.length, id?: string, isLevelBehind = false) {
+async function started(hubCount: number, running = SHOPS.length, id?: string) {
   const hubs = ["h1", "h2"].slice(0, hubCount);
   const { nodes, nat } = starOf([...hubs, ...SHOPS], hubCount);
   const links = [...nat.links, ...nodes.map(({ name }) => [name, SHARED_ADDRESS] as const)];
   const shared = nodes.map((node) => (node.joins === true ? { ...node, address: SHARED_ADDRESS, ...(id && { replaces: id }) } : node));
-  const cluster = new SessionCluster(isLevelBehind ? belowLevel(shared) : shared, { faults: [{ ...nat, links }] });
+  const cluster = new SessionCluster(shared, { faults: [{ ...nat, links }] });
   cluster.world.clusterName = "shops";
   await cluster.start(...hubs, ...SHOPS.slice(0, running));
   await cluster.pass(25_000);
@@ -106,32 +106,6 @@ for (const count of [1, 2]) {
     t.deepEqual(await missingAfter(cluster, emptyHubs), []);
   });
 
-  for (const [where, isAtHub] of [
-    ["the hub", true],
-    ["the shop that has returned", false],
-  ] as const)
-    testIt(`below the level, a write at another shop keeps a cart whose extension is only at ${where}`, async (t) => {
-      const { cluster, hubs } = await started(count, 2, undefined, true);
-      await cluster.create("s1", CARTS, 30 * MINUTE_MS);
-      const heal = cluster.isolate("s2");
-      await cluster.extend("s2", CARTS, LONG_MS);
-      await cluster.leap(3 * HOUR_MS);
-      for (const node of isAtHub ? ["s1"] : ["s1", ...hubs]) {
-        const { running, clock } = cluster.machine(node);
-        running!.node.replica.copy.puller.pause(clock.now());
-      }
-      heal();
-      const isUp = (hub: string) =>
-        cluster
-          .kv(hub)
-          .status()
-          .peers.some(({ name, status }) => name === "s2" && status === "alive");
-      await cluster.until("the shop to return", () => hubs.every(isUp) && (!isAtHub || cluster.kv("h1").get(CARTS[0]!) !== undefined), 100);
-      t.deepEqual([cluster.fieldsAt("s1", CARTS[0]!), cluster.fieldsAt("h1", CARTS[0]!)], [[], isAtHub ? ["old"] : []]);
-      await cluster.run("s1", [setField(CARTS[0]!, "new")]);
-      t.deepEqual(cluster.fieldsAt("s1", CARTS[0]!), ["new", "old"]);
-    });
-
   testIt("full hubs free the expired hashes of their shops, while they refuse their writes", async (t) => {
     const { cluster, hubs } = await started(count, 2);
     await cluster.create("s1", CARTS, 10_000);
@@ -214,43 +188,6 @@ test.serial("a hub frees the hashes that a repair brings it after their deadline
   await cluster.until("the hub to have them", () => cluster.machine("h1").store!.collections.has(CARTS[0]!), 100);
   await cluster.pass(30_000);
   t.deepEqual(cluster.stored(CARTS), []);
-});
-
-test.serial("below the level, a shop asks its hub once about an expired hash, and never about a live or a new one", async (t) => {
-  const { cluster } = await started(1, 2, undefined, true);
-  const [live, expired, fresh] = CARTS as [string, string, string];
-  await cluster.create("s1", [live], HOUR_MS);
-  await cluster.create("s1", [expired], 100);
-  const asked = () => [cluster.lines("s1 → h1 read-request").length, cluster.lines("h1 → s2 read-request").length];
-  await cluster.run("s1", [setField(live, "new"), setField(fresh, "new")]);
-  t.deepEqual(asked(), [0, 0]);
-  await cluster.run("s1", [setField(expired, "new")]);
-  t.deepEqual([asked(), cluster.fieldsAt("s1", expired)], [[1, 0], ["new"]]);
-});
-
-test.serial("below the level, a burst of writes keeps every cart, and without an answer sends only a few questions", async (t) => {
-  const { cluster } = await started(1, 2, undefined, true);
-  const [kept, lapsed] = [sessions(100, "kept"), sessions(100, "lapsed")];
-  await cluster.create("s1", kept, 30 * MINUTE_MS);
-  const heal = cluster.isolate("s2");
-  await cluster.extend("s2", kept, LONG_MS);
-  await cluster.leap(3 * HOUR_MS);
-  const { running, clock } = cluster.machine("s1");
-  running!.node.replica.copy.puller.pause(clock.now());
-  heal();
-  await cluster.until("the hub to have the extensions", () => kept.every((key) => cluster.kv("h1").get(key) !== undefined), 100);
-  const burst = (keys: string[]) => cluster.result(Promise.all(keys.map((key) => cluster.kv("s1").write([setField(key, "new")]))));
-  // The burst takes longer than one write would wait for a silent hub.
-  cluster.machine("s1").slow(cluster.world.events.nowMs + 4_000, 300);
-  await burst(kept);
-  t.deepEqual(new Set(kept.map((key) => cluster.fieldsAt("s1", key).join())), new Set(["new,old"]));
-  await cluster.create("s1", lapsed, 400);
-  const asked = () => cluster.lines("s1 → h1 read-request").length;
-  const before = asked();
-  cluster.machine("h1").pause(cluster.world.events.nowMs + 3_000);
-  await burst(lapsed);
-  await cluster.pass(10_000);
-  t.is(asked() - before, 8);
 });
 
 test.serial("a node that has joined a mesh asks nobody", async (t) => {

@@ -1,8 +1,7 @@
 /** A node that lacks the extension of a TTL deletes nothing, however long it was away. */
 import test from "ava";
-import { encodeFields, recordName } from "../../../../lib/core/collections/stream-records.ts";
 import { joining, listing } from "../../../support/virtual-cluster.ts";
-import { belowLevel, DAY_MS, HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster, sessions, setField } from "../sessions.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS, PRIMARY, RING, SessionCluster, sessions } from "../sessions.ts";
 
 const KEYS = sessions(8);
 const LONG_MS = 100 * DAY_MS;
@@ -193,101 +192,4 @@ test("a value whose first TTL a node has missed survives there, although it has 
   await cluster.start("n1");
   await cluster.pass(40_000);
   t.deepEqual(cluster.missing([key]), []);
-});
-
-// The remaining tests are those of lib/cluster/node/extension-fetch.ts, and go with that file.
-
-/** n3 is up and has met its peers, but has not repaired yet. */
-async function beforeRepair(meanwhile: (cluster: SessionCluster) => Promise<void>): Promise<SessionCluster> {
-  const cluster = await SessionCluster.started(belowLevel(listing(3)));
-  await cluster.create("n1", KEYS, 5 * MINUTE_MS);
-  cluster.stop("n3");
-  await meanwhile(cluster);
-  await cluster.leap(10 * MINUTE_MS);
-  await cluster.start("n3");
-  cluster.machine("n3").running!.node.replica.copy.puller.pause(cluster.machine("n3").clock.now());
-  await cluster.pass(3_000);
-  return cluster;
-}
-
-test("a write to a hash that has expired only at a returning node keeps the other fields", async (t) => {
-  const cluster = await beforeRepair((one) => one.extend("n1", KEYS, LONG_MS));
-  const writes = ["a", "b"].map((name) => cluster.kv("n3").write([setField(KEYS[0]!, name)]));
-  await cluster.result(Promise.all(writes));
-  await cluster.pass(500);
-  for (const node of ["n1", "n3"]) t.deepEqual(cluster.fieldsAt(node, KEYS[0]!), ["a", "b", "old"]);
-});
-
-test("such a write revives no field of a hash that the peers have deleted", async (t) => {
-  const cluster = await beforeRepair((one) => one.run("n1", [{ key: KEYS[0]!, value: undefined }]));
-  await cluster.run("n3", [setField(KEYS[0]!, "new")]);
-  t.deepEqual(cluster.fieldsAt("n3", KEYS[0]!), ["new"]);
-});
-
-test("such a write starts afresh after two seconds without an answer", async (t) => {
-  const cluster = await beforeRepair((one) => one.extend("n1", KEYS, LONG_MS));
-  cluster.isolate("n3");
-  const beganMs = cluster.world.events.nowMs;
-  await cluster.result(cluster.kv("n3").write([setField(KEYS[0]!, "new")]));
-  t.deepEqual([cluster.fieldsAt("n3", KEYS[0]!), Math.round((cluster.world.events.nowMs - beganMs) / 1_000)], [["new"], 2]);
-});
-
-test("a node that was paused asks too", async (t) => {
-  const cluster = await SessionCluster.started(belowLevel(listing(2)));
-  await cluster.create("n1", KEYS, 40_000);
-  const heal = cluster.isolate("n2");
-  cluster.machine("n2").pause(cluster.world.events.nowMs + MINUTE_MS);
-  await cluster.pass(30_000);
-  await cluster.extend("n1", KEYS, LONG_MS);
-  await cluster.pass(29_500);
-  heal();
-  await cluster.run("n2", [setField(KEYS[0]!, "new")]);
-  t.deepEqual(cluster.fieldsAt("n1", KEYS[0]!), ["new", "old"]);
-});
-
-test("a node that was paused while it waited for a pong asks too", async (t) => {
-  const cluster = await SessionCluster.started(belowLevel(listing(2)));
-  await cluster.create("n1", KEYS, 40_000);
-  const machine = cluster.machine("n2");
-  const heal = cluster.isolate("n2");
-  await cluster.until("a ping to be lost", () => machine.running!.node.replica.membership.peers()[0]!.ping !== undefined, 100);
-  machine.pause(cluster.world.events.nowMs + MINUTE_MS);
-  await cluster.extend("n1", KEYS.slice(0, 1), LONG_MS);
-  await cluster.pass(59_000);
-  heal();
-  await cluster.until("n2 to wake", () => machine.isAwake, 1);
-  machine.tick();
-  await cluster.pass(0);
-  await cluster.run("n2", [setField(KEYS[0]!, "new")]);
-  t.deepEqual(cluster.fieldsAt("n1", KEYS[0]!), ["new", "old"]);
-});
-
-test("a node with streams answers one that was paused until it became dormant", async (t) => {
-  const [unlisting, listed] = belowLevel(listing(2));
-  const cluster = await SessionCluster.started([{ ...unlisting!, peers: [] }, listed!]);
-  const record = {
-    kind: "set",
-    name: Buffer.from(recordName(1n, "0")),
-    value: encodeFields([Buffer.from("a"), Buffer.from("1")]),
-  } as const;
-  await cluster.run("n1", [{ key: "sliding/orders", value: undefined, collection: { type: "stream", changes: [record] } }]);
-  await cluster.create("n1", KEYS, 30 * MINUTE_MS);
-  const heal = cluster.isolate("n2");
-  cluster.machine("n2").pause(cluster.world.events.nowMs + MINUTE_MS);
-  await cluster.extend("n1", KEYS, LONG_MS);
-  await cluster.pass(29_500);
-  await cluster.leap(HOUR_MS, 29_000);
-  t.is(cluster.machine("n1").running!.node.replica.membership.peers().length, 0);
-  heal();
-  await cluster.run("n2", [setField(KEYS[0]!, "new")]);
-  t.deepEqual(cluster.fieldsAt("n2", KEYS[0]!), ["new", "old"]);
-});
-
-test("a node that has caught up writes to an expired hash without asking, also under steady writes", async (t) => {
-  const cluster = await SessionCluster.started(belowLevel(listing(3)));
-  cluster.keepWriting(40_000);
-  await cluster.create("n1", KEYS, 30_000);
-  await cluster.until("the first hash to expire", () => cluster.kv("n2").get(KEYS[0]!) === undefined, 100);
-  await cluster.run("n2", [setField(KEYS[0]!, "new")]);
-  t.deepEqual([cluster.fieldsAt("n1", KEYS[0]!), cluster.lines("n2 → n1 read-request")], [["new"], []]);
 });

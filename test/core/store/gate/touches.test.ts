@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import test from "ava";
+import { changeTtlsByCopy } from "../../../support/old-copies.ts";
 import * as fc from "fast-check";
 import { Context } from "../../../../lib/core/data/context.ts";
 import type { PartsPolicy } from "../../../../lib/core/policy/names.ts";
@@ -190,9 +191,9 @@ test("a touch does not resurrect a deleted sibling, even after a restart", async
   t.deepEqual([nodes.shown(0)?.value, nodes.shown(1)?.value], ["stays", "stays"]);
 });
 
-test("below the cluster level, a copy does not resurrect a value that was deleted after a rebuild of the context", async (t) => {
+test("a copy does not resurrect a value that was deleted after a rebuild of the context", async (t) => {
   const nodes = await Placement.create(2, "latest");
-  for (const store of nodes.stores) store.level = { isCurrent: false, isHeldBack: true };
+  for (const store of nodes.stores) changeTtlsByCopy(store);
   const setTtl = (at: number, ttlMs: number) => nodes.apply(at, { write: undefined, touch: { expiresAtMs: nodes.nowMs + ttlMs } });
   nodes.put(1, "session");
   setTtl(1, 30_000);

@@ -50,5 +50,5 @@ test.serial("each record goes to one consumer, and pending records survive a fai
   }
   t.deepEqual(idsIn(await send(`XAUTOCLAIM s g heir 0 0 COUNT ${RECORDS}`)).slice(1), [...pending.keys()]);
   t.regex(await send("XPENDING s g"), new RegExp(`^\\[:${pending.size} .* \\[\\[\\$heir \\$${pending.size}]]]$`));
-  t.is(await formatOf(others[0]!.options.folder!), 36);
+  t.is(await formatOf(others[0]!.options.folder!), 52);
 });

@@ -7,7 +7,7 @@ import { restore } from "../../../../cmd/commands/restore.ts";
 import { up } from "../../../../cmd/commands/up/up.ts";
 import { blankRecord, listOf, type VoterRecord } from "../../../../lib/core/interface/voters.ts";
 import type { ServeOptions } from "../../../../lib/server/serve.ts";
-import { formatOf } from "../../../../lib/storage/folder.ts";
+import { featuresOf } from "../../../../lib/storage/folder.ts";
 import { DATA_FILE } from "../../../../lib/storage/lmdb/probe.ts";
 import { readVoterRecord, VOTERS_FILE, writeVoterRecord } from "../../../../lib/storage/voter-record.ts";
 import { WAL_FILE } from "../../../../lib/storage/wal/wal-file.ts";
@@ -18,6 +18,17 @@ import { send } from "../../../support/http.ts";
 import { startTestNode, startTimedNode, until } from "../../../support/nodes.ts";
 import { temporaryFolder } from "../../../support/teardown.ts";
 import { primaryStatus } from "../support.ts";
+
+const [NO_VOTERS, CONVERTING] = [
+  { hasVoters: false, hasOneHistory: false },
+  { hasVoters: true, hasOneHistory: false },
+];
+
+/** What the folder's format says. Its number also depends on the cluster level, which a lone node raises soon. */
+async function votersIn(folder: string) {
+  const { hasVoters, hasOneHistory } = await featuresOf(folder);
+  return { hasVoters, hasOneHistory };
+}
 
 const voters = ["node1", "node2", "node3"];
 const ADMITTED: VoterRecord = { term: 7, primary: "\x01\xff345678", list: listOf(voters, 2), admittedAs: "node1" };
@@ -68,7 +79,7 @@ test.serial("a new folder gets a blank record, which a corrected list replaces; 
   const folder = await temporaryFolder(t);
   t.regex((await visit(t, folder, { voters: ["node1", "nod2"] })).log, /With 2 voters, the cluster stops when either fails/);
   t.like((await visit(t, folder, { voters, primary: "jobs", failoverMs: 9_000 })).status, { name: "jobs", failoverMs: 9_000 });
-  t.deepEqual([await readVoterRecord(folder), await formatOf(folder)], [blankRecord(voters), 16]);
+  t.deepEqual([await readVoterRecord(folder), await votersIn(folder)], [blankRecord(voters), CONVERTING]);
 });
 
 test.serial("a name that no member has is logged once", async (t) => {
@@ -83,7 +94,7 @@ test.serial("a folder that has run without voters keeps its format until the lis
   await visit(t, folder);
   const node = await startTestNode(t, { name: "node1", folder, voters });
   t.is(await node.command("SET k v"), "OK");
-  t.deepEqual([await readVoterRecord(folder), await formatOf(folder)], ["none", 15]);
+  t.deepEqual([await readVoterRecord(folder), await votersIn(folder)], ["none", NO_VOTERS]);
 });
 
 test.serial("the folder keeps the list without the option, and an empty list drops it", async (t) => {
@@ -92,7 +103,7 @@ test.serial("the folder keeps the list without the option, and an empty list dro
   t.deepEqual(await readVoterRecord(folder), ADMITTED);
   const { status, log } = await visit(t, folder, { voters: [] });
   t.regex(log, /has dropped its voters/);
-  t.deepEqual([status, await readVoterRecord(folder), await formatOf(folder)], [undefined, "none", 15]);
+  t.deepEqual([status, await readVoterRecord(folder), await votersIn(folder)], [undefined, "none", NO_VOTERS]);
 });
 
 for (const primary of [false, true])
@@ -167,13 +178,13 @@ test.serial("nor does one whose log was damaged, after the operator has emptied 
 test.serial("a rescue keeps the list and the term, but not the vote; a backup has no record", async (t) => {
   const [folder, rescued, home] = [await admittedFolder(t), await temporaryFolder(t), await temporaryFolder(t)];
   t.like(await runCommand(restore, [folder, `--data=${rescued}`]), { exitCode: 0 });
-  t.deepEqual([await readVoterRecord(rescued), await formatOf(rescued)], [SUSPENDED, 16]);
+  t.deepEqual([await readVoterRecord(rescued), await votersIn(rescued)], [SUSPENDED, CONVERTING]);
 
   // The node has no majority, which a backup does not need.
   const node = await startTestNode(t, { name: "node1", folder });
   t.like(await runCommand(backup, [join(home, "backup"), `--node=${node.url}`]), { exitCode: 0 });
   t.like(await runCommand(restore, [join(home, "backup"), `--data=${join(home, "data")}`]), { exitCode: 0 });
-  t.deepEqual([await readVoterRecord(join(home, "data")), await formatOf(join(home, "data"))], ["none", 15]);
+  t.deepEqual([await readVoterRecord(join(home, "data")), await votersIn(join(home, "data"))], ["none", NO_VOTERS]);
   await visit(t, join(home, "data"), { voters });
   t.deepEqual(await readVoterRecord(join(home, "data")), blankRecord(voters));
 });

@@ -5,7 +5,6 @@ import { isLinearizable } from "../../../../core/interface/remote.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import {
   CHANGE_MEMBERS,
-  EDIT_MEMBERS,
   READ_MEMBERS,
   type ChangeRequest,
   type ChangeResult,
@@ -167,12 +166,7 @@ export function createChangeMembers({ commands, bodies, members }: OperationDeps
       if (copies > 1 && (isEdit || request.remove.length > 0 || (request.type === "list" && request.set.some((member) => "id" in member))))
         await commands.keyspace.write([{ kind: "check", key: stored }], { copies, client: c.env.client });
       const sinceMs = performance.now();
-      const result = await run<ChangeResult>(
-        { ...commands, client: c.env.client },
-        isEdit ? EDIT_MEMBERS : CHANGE_MEMBERS,
-        stored,
-        request,
-      );
+      const result = await run<ChangeResult>({ ...commands, client: c.env.client }, CHANGE_MEMBERS, stored, request);
       if (copies > 1) await awaitCopies(commands, stored, copies, sinceMs);
       return json(c, { key, type: request.type, ...result });
     },
@@ -195,16 +189,12 @@ async function run<Result>(commands: CommandContext, command: Command, key: stri
   try {
     return JSON.parse((await runRouted(commands, command, [Buffer.from(key), Buffer.from(JSON.stringify(request))])) as string) as Result;
   } catch (error) {
-    throw error instanceof CommandError ? problemOf(error, command) : error;
+    throw error instanceof CommandError ? problemOf(error) : error;
   }
 }
 
 /** The first word of the message is the kind of problem, or a Redis error prefix. */
-function problemOf({ message }: CommandError, { name }: Command): HttpError {
-  if (message.endsWith(`does not know ${name}`)) {
-    const hint = "Meanwhile use /v1/kv, or a Redis client.";
-    return new HttpError(502, "the node that stores the key runs a version without this use of /v1/collections; upgrade it", { hint });
-  }
+function problemOf({ message }: CommandError): HttpError {
   const word = message.slice(0, message.indexOf(" "));
   const kind = Object.hasOwn(PROBLEM_KINDS, word) ? (word as ProblemName) : "invalid";
   return new HttpError(PROBLEM_KINDS[kind].status, message.slice(word.length + 1), { kind });
