@@ -2,6 +2,7 @@
 import { createServer, request, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
+import { LEVEL } from "../../lib/core/wire/extras.ts";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { longTest } from "../support/long.ts";
@@ -130,7 +131,15 @@ test("a response forged by a man in the middle is rejected", async (t) => {
   await until("the office is polled", isReversePolled(office), [office, home]);
   const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
   const { address } = home;
-  proxy!.forged = encodeFrame({ kind: "ping", exchange: 1, name: "mallory", address, instance: "mmmmmmmm", summary });
+  proxy!.forged = encodeFrame({
+    kind: "ping",
+    exchange: 1,
+    name: "mallory",
+    address,
+    instance: "mmmmmmmm",
+    summary,
+    extras: { level: LEVEL },
+  });
   const { answered } = proxy!;
   await put(office, "k");
   await until("the push was modified in transit", () => proxy!.answered > answered);

@@ -7,6 +7,7 @@ import { connect as connectPlain, type AddressInfo } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { readTlsFiles } from "../../lib/net/auth/tls-files.ts";
+import { LEVEL } from "../../lib/core/wire/extras.ts";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message, Ping } from "../../lib/core/wire/message.ts";
 import { createHttpTransport } from "../../lib/net/transport/http.ts";
@@ -24,7 +25,7 @@ const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {})
 
 const DAY_MS = 86_400_000;
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
-const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary };
+const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary, extras: { level: LEVEL } };
 
 interface Got {
   readonly status: number;

@@ -4,6 +4,7 @@ import { createAccess } from "../../../lib/api/http/access.ts";
 import { createHono } from "../../../lib/api/http/io/context.ts";
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { SigningSession, type SignedResponse } from "../../../lib/net/auth/signing-session.ts";
+import { LEVEL } from "../../../lib/core/wire/extras.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { entryAt } from "../../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
@@ -15,7 +16,7 @@ import { damage } from "../../support/stores.ts";
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 const PAIR = '{"key":"k","value":1}';
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
-const PING = encodeFrame({ kind: "ping", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary });
+const PING = encodeFrame({ kind: "ping", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary, extras: { level: LEVEL } });
 
 const routes: readonly (readonly [method: string, path: string, body: string | undefined, need: "read" | "write"])[] = [
   ["GET", "/store", undefined, "read"],

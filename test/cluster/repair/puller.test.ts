@@ -94,7 +94,7 @@ test("a whole repair: request, merge, verification in its own step, join and rec
     kept: 0,
     refused: 0,
     bytesIn: 115,
-    bytesOut: 61,
+    bytesOut: 55,
     entryBytesIn: 45,
     tookMs: 30,
     endedMs: START_MS + 30,

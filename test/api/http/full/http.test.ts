@@ -2,6 +2,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import test from "ava";
+import { LEVEL } from "../../../../lib/core/wire/extras.ts";
 import { encodeFrame } from "../../../../lib/core/wire/frame.ts";
 import { send, type TestResponse } from "../../../support/http.ts";
 import { startTestNode, until } from "../../../support/nodes.ts";
@@ -190,7 +191,7 @@ test("GET /status reports the node's basic state", async (t) => {
 test("POST /peer replies to a frame with a frame, and rejects anything else", async (t) => {
   const { url } = await startTestNode(t);
   const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
-  const frame = encodeFrame({ kind: "ping", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary });
+  const frame = encodeFrame({ kind: "ping", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary, extras: { level: LEVEL } });
   const octets = { "content-type": "application/octet-stream" };
   const answer = await send(url, "POST", "/peer", { body: frame, headers: octets });
   t.is(answer.status, 200);
