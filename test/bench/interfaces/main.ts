@@ -72,7 +72,7 @@ function readPlan(args: string[]): Plan {
 async function compare(name: string, valueBytes: number, systems: readonly System[], plan: Plan, folder: string): Promise<void> {
   const program = plan.program.at(-1)!;
   const open = async (system: System): Promise<Opened> => {
-    const library = await libraryOf(system.name === OTHER ? plan.other! : program);
+    const library = await libraryOf(system.name === OTHER ? plan.other : undefined);
     return INTERFACES[name]!({ url: system.servers[0]!.url, library, program, folder, valueBytes });
   };
   const opened = await Promise.all(systems.map(open));
@@ -88,9 +88,11 @@ async function compare(name: string, valueBytes: number, systems: readonly Syste
   for (const one of opened) await one.close();
 }
 
-async function libraryOf(program: string): Promise<Library> {
-  const load = (file: string) => import(pathToFileURL(join(program, "../../lib/client", file)).href) as Promise<object>;
-  return Object.assign({}, ...(await Promise.all(["sdk/connect.js", "adapters/keyv.js", "adapters/unstorage.js"].map(load)))) as Library;
+/** The client beside another build's program, or else this checkout's sources. */
+async function libraryOf(program: string | undefined): Promise<Library> {
+  const pathOf = (name: string): string => (program === undefined ? `lib/client/${name}.ts` : join(program, `../../lib/client/${name}.js`));
+  const load = (name: string) => import(pathToFileURL(pathOf(name)).href) as Promise<object>;
+  return Object.assign({}, ...(await Promise.all(["sdk/connect", "adapters/keyv", "adapters/unstorage"].map(load)))) as Library;
 }
 
 async function measure(system: System, { calls, concurrency }: Opened, call: string): Promise<Cost> {

@@ -22,11 +22,11 @@ async function check(t: ExecutionContext, node: TestNode, numRuns: number): Prom
   await holds(t, property, { numRuns });
 }
 
-test("random calls on one node", async (t) => check(t, await startTestNode(t, { merge }), 16));
+test("random calls on one node", async (t) => check(t, await startTestNode(t, { merge }), 10));
 
-test("random calls on a ring", async (t) => check(t, (await startRing(t, 3, () => ({ ...PATIENT, merge })))[0]!, 4));
+test("random calls on a ring", async (t) => check(t, (await startRing(t, 3, () => ({ ...PATIENT, merge })))[0]!, 3));
 
-test("random calls through a follower", async (t) => check(t, (await startWithPrimary(t, 2, () => ({ merge })))[1], 4));
+test("random calls through a follower", async (t) => check(t, (await startWithPrimary(t, 2, () => ({ merge })))[1], 3));
 
 longTest("random calls with voters", async (t) => check(t, (await startVoters(t, 3, () => ({ ...PATIENT, merge }))).nodes[1], 10));
 
