@@ -62,7 +62,8 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   await scene.page("upgrading");
 
   await scene.node(8003);
-  t.deepEqual(await scene.page("javascript", { before: "store.update" }), ["Ada", "user/ada { name: 'Ada' }"]);
+  t.deepEqual(await scene.page("javascript", { before: "Promise.all" }), ["Ada", "user/ada { name: 'Ada' }"]);
+  t.deepEqual(await scene.page("javascript", { from: "Promise.all", before: "store.update" }), ["undefined"]);
   t.deepEqual(await scene.page("javascript", { from: "store.update", before: "store.watch" }), ["tea"]);
   t.deepEqual(await scene.page("javascript", { from: "store.watch", before: "Keyv" }), ["cart/ada { items: [ 'tea' ] }"]);
   t.deepEqual(await scene.page("README.md"), ["{ name: 'Ada' }"]);
