@@ -10,7 +10,7 @@ import { defineCommand, runCommand, type CommandDef } from "citty";
 import { HELP_FLAG } from "./cli/arguments.ts";
 import type { Command, Terminal } from "./cli/command.ts";
 import { loadEnvFiles } from "./cli/env-file.ts";
-import { environmentName, flagMeantBy, readVariable, unknownVariables } from "./cli/environment.ts";
+import { environmentName, readVariable, refuseMisspelt, unknownVariables } from "./cli/environment.ts";
 import { ConcordError } from "../lib/core/errors.ts";
 import { withoutSecrets } from "../lib/core/secrets.ts";
 import { fileError, systemError } from "../lib/core/system-errors.ts";
@@ -186,8 +186,6 @@ async function dispatch(name: string, argv: readonly string[]): Promise<void> {
 /**
  * Warns about CONCORD_ variables that match no flag, which are usually typos. A variable may belong to another command, and checking that
  * loads all commands. So a short-lived command checks only the variables that resemble its own flags.
- *
- * Platforms add variables too, so a node refuses only a name that spells one of its unset flags: it might start without its tokens or data.
  */
 async function checkVariables({ flags }: Command, isServer: boolean, argv: readonly string[]): Promise<void> {
   const known = [...flags, "node"];
@@ -195,11 +193,10 @@ async function checkVariables({ flags }: Command, isServer: boolean, argv: reado
     unknownVariables(env, known).filter((name) => isServer || suggest(name.replace("CONCORD_", ""), flags) !== undefined);
   for (const [, load] of Object.values(COMMANDS)) if (suspects().length > 0) known.push(...(await load()).flags);
   const typed = argv.map((word) => /^--?(?:no-)?([\w-]+)/.exec(word)?.[1]);
-  const unset = flags.filter((flag) => !typed.includes(flag) && readVariable(env, environmentName(flag)) === undefined);
+  const untyped = flags.filter((flag) => !typed.includes(flag));
+  // CONCORD_TOKENS is a switch of keygen, but beside a node it means the token file.
+  if (isServer) refuseMisspelt(env, [...suspects(), ...Object.keys(env).filter((name) => name === "CONCORD_TOKENS")], untyped);
   for (const name of suspects()) {
-    const meant = isServer && /^(?!tcp:|udp:)./.test(env[name]!) ? flagMeantBy(name, unset) : undefined;
-    if (meant !== undefined)
-      throw usageFailure(`the variable ${name} sets nothing; for the flag --${meant}, write ${environmentName(meant)}`);
     const near = suggest(name, known.map(environmentName));
     stderr.write(
       `${prefix}: the variable ${name} belongs to no flag and is ignored${near === undefined ? "" : `; did you mean ${near}?`}\n`,

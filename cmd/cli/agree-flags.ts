@@ -1,4 +1,5 @@
 /** The flags of `concord serve` for agreement through etcd. */
+import { splitAddresses } from "../../lib/core/secrets.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import type { Values } from "./command.ts";
 import { usageFailure } from "./exit.ts";
@@ -61,7 +62,7 @@ export function readAgree(values: Values<typeof AGREE_ARGS>): ServeOptions["agre
     return undefined;
   }
   return {
-    endpoints: runsMember(agree) ? undefined : agree.split(",").map((url) => url.trim()),
+    endpoints: runsMember(agree) ? undefined : splitAddresses(agree),
     // CONCORD_ETCD may be set for a whole machine.
     program: runsMember(agree) ? values.etcd : undefined,
     ...readListen(values["agree-listen"]),

@@ -74,6 +74,18 @@ export function checkNpmFlags(command: string, args: ArgsDef, typed: Checked["ty
 /** Value hints that mark a flag as a path. */
 const PATH_HINT = /^(?:DIR|FILE)$|\.(?:crt|key)$/;
 
+/** What a word processor makes of the quotes around a value. */
+const CURLY_QUOTE = /^[“”„‘’‚«»]|[“”«»]$/;
+
+/** What is left of a settings file's syntax in a path, which would then name a new, empty folder. */
+const STRAYS = [
+  // systemd and Docker keep a comment or a space behind a value, and no settings file expands a variable.
+  /\s#|^\s|\s\\?$|\$[{A-Z_]/,
+  /^["'`=]|["'`;,’]$|[\u200b\ufeff]/,
+  // The next line's name.
+  /(?:[A-Z]{2}|[_\s])\w*=/,
+];
+
 /** `source`: the flag or the variable that the value came from. */
 export function checkValue(source: string, { type, valueHint = "" }: ArgDef, value: string): string | boolean {
   if (type === "boolean") {
@@ -81,13 +93,15 @@ export function checkValue(source: string, { type, valueHint = "" }: ArgDef, val
     if (/^(?:false|0|no|off)$/i.test(value)) return false;
     throw usageFailure(`${source} must be true or false, not ${JSON.stringify(value)}`);
   }
-  if (!PATH_HINT.test(valueHint)) return value;
+  const [isPath, isVariable] = [PATH_HINT.test(valueHint), !source.startsWith("--")];
+  if ((isPath || isVariable) && CURLY_QUOTE.test(value)) throw usageFailure(`${source} is in curly quotes; write straight ones, or none`);
+  if (isVariable && /CONCORD_\w+=/.test(value)) throw usageFailure(`${source} runs into another setting; put each on its own line`);
+  if (!isPath) return value;
   if (/[\x00-\x1f\x7f]/.test(value))
     throw usageFailure(`${source}=${JSON.stringify(value)} is not a valid path: it contains a control character`);
-  // systemd and Docker keep a comment behind a value, and no settings file expands a variable. The path would name a new, empty folder.
-  const stray = source.startsWith("--") ? undefined : /\s#|\$[{A-Z_]|^["'`]/.exec(value)?.[0];
+  const stray = isVariable ? STRAYS.map((pattern) => pattern.exec(value)?.[0]).find(Boolean) : undefined;
   if (stray !== undefined)
-    throw usageFailure(`${source} contains ${JSON.stringify(stray)}; write the full path, without a comment, $NAME or an open quote`);
+    throw usageFailure(`${source} contains ${JSON.stringify(stray)}; write only the full path, without a comment, $NAME or an open quote`);
   // Shells do not expand a ~ after `=`.
   return value.replace(/^~(?=\/|$)/, homedir());
 }

@@ -11,6 +11,7 @@ import { fileError } from "../../lib/core/system-errors.ts";
 import { textOfFile } from "../../lib/runtime/text-file.ts";
 import { environmentName, flagMeantBy } from "./environment.ts";
 import { usageFailure } from "./exit.ts";
+import { isSeedVariable } from "./seed-variables.ts";
 
 /**
  * Adds the files' variables to `env`, and returns the other arguments. A later file overrides an earlier one, and `env` overrides both.
@@ -30,16 +31,34 @@ export function loadEnvFiles(argv: readonly string[], env: Record<string, string
   return [...others, ...rest];
 }
 
+/** Blank, a comment or a section's title. */
+const NO_SETTING = /^\s*(?:$|#|\[[\w .-]*\]\s*$)/;
+
+/** A value in one pair of quotes, and perhaps a comment. */
+const QUOTED = /^\s*(?:"[^"]*"|'[^']*'|`[^`]*`)\s*(?:#.*)?$/;
+
 /** A line that is skipped may be meant to turn access tokens on. It may also hold one, so no message shows it. */
 function readEnvFile(path: string, flags: readonly string[]): Record<string, string> {
   const text = textOf(path);
   const variables = parse(text);
+  const continuations = new Set(Object.values(variables).flatMap((value) => value.split("\n").slice(1)));
+  const isOwn = (name: string): boolean => name.startsWith("CONCORD_") || (Object.hasOwn(variables, "NODE_ID") && isSeedVariable(name));
   const seen = new Set<string>();
   for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
     const refuse = (problem: string) => usageFailure(`--env-file: line ${at + 1} of ${path} ${problem}`);
     const [name = ""] = Object.keys(parse(line));
-    if (!Object.hasOwn(variables, name) && /^[^#]*CONCORD_/i.test(line))
+    const isRead = Object.hasOwn(variables, name);
+    const isInQuotes = continuations.has(line) || continuations.has(line.replace(/["'`]\s*(?:#.*)?$/, ""));
+    if (!isRead && !NO_SETTING.test(line) && (!isInQuotes || /^[^#]*CONCORD_/i.test(line)))
       throw refuse("cannot be read; write NAME=value, close any quote above it, or start a comment with #");
+    const value = isRead ? line.replace(/^[^=:]*./, "") : "";
+    const unquoted = QUOTED.test(value) ? "" : value.split(/\s#/, 1)[0]!;
+    if (/CONCORD_\w+\s*=/.test(unquoted) || /#.*[a-z\d.]CONCORD_\w+=/.test(line))
+      throw refuse("runs into another setting; put each on its own line");
+    if (isOwn(name) && unquoted.includes("#"))
+      throw refuse(`has a # in the value of ${name}; put the value in quotes, or a space before a comment`);
+    if (isOwn(name) && /^\s*["'`]/.test(unquoted) && /^["'`]/.test(variables[name]!))
+      throw refuse(`has a quote that does not enclose the value of ${name}; close it at the end of the value`);
     if (name.startsWith("CONCORD_") && seen.has(name))
       throw refuse(`repeats ${name}; keep one line, and separate the items of a list with commas`);
     seen.add(name);

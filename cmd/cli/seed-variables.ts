@@ -33,6 +33,10 @@ const IN_EITHER_CASE = /_(?:INTERVAL|TIMEOUT|COUNT)$/;
 /** Shells and hosting platforms set these for other purposes. */
 const COMMON = ["HOST", "PORT"];
 
+export function isSeedVariable(name: string): boolean {
+  return NAMES.includes(name);
+}
+
 /** Returns values by flag name. `isGiven` reports the flags that the command line or a CONCORD_ variable sets. */
 export function flagsFromSeedVariables(env: Environment, isGiven: (flag: string) => boolean): Record<string, OtherValue> {
   const read = (name: string): OtherValue | undefined => readSetting(env, name);

@@ -1,5 +1,5 @@
 /** Parses and validates flag values. Each error message shows a valid example. */
-import { withoutSecrets } from "../../lib/core/secrets.ts";
+import { splitAddresses, withoutSecrets } from "../../lib/core/secrets.ts";
 import { isIP } from "node:net";
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
 import { parsePolicyRule, type PolicyRule } from "../../lib/core/policy/names.ts";
@@ -70,7 +70,7 @@ function baseUrlIn(text: string): URL | undefined {
 }
 
 function rejectUrl(flag: string, text: string): never {
-  const near = suggestUrl(text);
+  const near = suggestUrl(withoutSecrets(text));
   const advice = near === undefined ? "such as http://localhost:8002" : `did you mean ${near}?`;
   // Hide any credentials before the @.
   throw usageFailure(`--${flag}: ${quoted(withoutSecrets(text))} is not the URL of a node; ${advice}`);
@@ -78,7 +78,7 @@ function rejectUrl(flag: string, text: string): never {
 
 /** Parses a comma-separated list, which may be empty. */
 export function readPeerUrls(flag: string, text: string): string[] {
-  const parts = text.split(",").map((part) => part.trim());
+  const parts = splitAddresses(text);
   return [...new Set(parts.filter((part) => part !== "").map((part) => readNodeUrl(flag, part)))];
 }
 

@@ -25,6 +25,8 @@ x-settings: &settings
   CONCORD_COPIES: 3
   CONCORD_CLUSTER_KEY_FILE: /run/secrets/cluster.key
   CONCORD_TOKEN_FILE: /run/secrets/tokens
+  # The traffic stays on this machine: the ports are published only on 127.0.0.1. Use certificates before you publish them further.
+  CONCORD_CLEAR_TEXT: 1
 
 services:
   n1:

@@ -85,6 +85,8 @@ spec:
             - { name: CONCORD_COPIES, value: "3" }
             - { name: CONCORD_CLUSTER_KEY_FILE, value: /secrets/cluster.key }
             - { name: CONCORD_TOKEN_FILE, value: /secrets/tokens }
+            # The Services are reachable only inside the cluster. If its network does not encrypt, replace this with certificates.
+            - { name: CONCORD_CLEAR_TEXT, value: "true" }
           ports: [{ name: concord, containerPort: 8001 }]
           # Fails while a new or emptied node copies its share, and while a voter does not count.
           readinessProbe:

@@ -48,6 +48,10 @@ test("a line that would not set what it seems to is refused by its number, witho
     ["A=1\nCONCORD_TOKEN_FILE secret", /cannot be read; write NAME=value/],
     ["A=1\nset CONCORD_TOKEN_FILE=secret", /cannot be read/],
     ['A="open\nCONCORD_TOKEN_FILE=secret\nB=2"', /close any quote above it/],
+    ["CONCORD_PEERS=http://a:1,\nhttp://secret:1", /cannot be read/],
+    ["A=1\nCONCORD_DATA=/srv/secret#2", /has a # in the value of CONCORD_DATA; put the value in quotes/],
+    ["A=1\nNODE_ID=secret#2", /has a # in the value of NODE_ID/],
+    ["A=1\nB=2 CONCORD_TOKEN_FILE=secret", /runs into another setting/],
     ["CONCORD_MERGE=a=max\nCONCORD_MERGE=secret", /repeats CONCORD_MERGE/],
     [Buffer.from(`A=1\n${SETTING}secret`, "latin1"), /is not valid UTF-8; save the file as UTF-8/],
     ...["token_file", "tokenFile", "token-file", "concord.token.file"].map((name): [string, RegExp] => [
@@ -65,6 +69,9 @@ test("a line that would not set what it seems to is refused by its number, witho
 test("other programs' variables, an empty file and the null device are valid", async (t) => {
   const others = { PORT: "1", DATA_DIR: "x", NODE_OPTIONS: "", https_proxy: "b" };
   t.deepEqual(await load(t, "PORT=1\nDATA_DIR=x\nNODE_OPTIONS=\nhttps_proxy=a\nhttps_proxy=b\n# CONCORD_PORT 1"), others);
+  const quoted = { RUN: "CONCORD_PORT=1 concord", PEM: "-- a --\nb c\n-- d --", CONCORD_DATA: "/a#2" };
+  const lines = Object.entries(quoted).map(([name, value]) => `${name}="${value}" # set CONCORD_PORT=1 too`);
+  t.deepEqual(await load(t, lines.join("\n")), quoted);
   t.deepEqual(await load(t, ""), {});
   t.deepEqual(loadEnvFiles([`--env-file=${devNull}`], {}), []);
 });

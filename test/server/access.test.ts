@@ -5,6 +5,7 @@ import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
+import { checkOptions } from "../../lib/server/options.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { send } from "../support/http.ts";
@@ -184,6 +185,19 @@ test("startup rejects a public interface without a key, tokens without a key, an
     t.is((await send(`http://127.0.0.1:${node.port}`, "GET", "/ping")).status, 200);
     await node.stop();
   }
+});
+
+test("secrets cross a network without TLS only if the operator has said so", async (t) => {
+  const base = { port: 0, peers: [], memory: true, clusterKeyFile: "key" };
+  const tls = { cert: "crt", key: "key", ca: "ca" };
+  const open = { hostname: "10.0.0.1", tokenFile: "tokens" };
+  for (const options of [open, { ...open, insecure: true }, { mqtt: "mqtt://me:word@broker" }, { mqtt: "embedded://me:word@0.0.0.0" }]) {
+    t.throws(() => checkOptions({ ...base, ...options }), { message: /in clear text: .*(?:--tls-cert|mqtts:).*--clear-text/ });
+    t.notThrows(() => checkOptions({ ...base, ...options, clearText: true }));
+  }
+  const safe = [{ ...open, tls }, { tokenFile: "tokens" }, { mqtt: "mqtts://me:word@broker" }, { mqtt: "mqtt://me:word@localhost" }];
+  for (const options of safe) t.notThrows(() => checkOptions({ ...base, ...options }));
+  await t.throwsAsync(startTestNode(t, { ...open, hostname: "0.0.0.0", clusterKeyFile: "key" }), { message: /in clear text/ });
 });
 
 test("no secret appears in a log line, a response or an error", async (t) => {

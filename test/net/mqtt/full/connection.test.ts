@@ -40,7 +40,7 @@ test("broker URLs are parsed, and invalid ones get a helpful error", (t) => {
   t.throws(() => checkNodeOptions({ peers: [], memory: true, mqtt: "mqtt://broker.example" }), {
     message: /^anyone who can reach the broker at broker.example could/,
   });
-  for (const mqtt of ["mqtt://me:word@broker.example", "mqtt://[::1]", "mqtt://127.0.0.2"])
+  for (const mqtt of ["mqtts://me:word@broker.example", "mqtt://[::1]", "mqtt://127.0.0.2"])
     t.notThrows(() => checkNodeOptions({ peers: [], memory: true, mqtt }));
   t.notThrows(() => checkNodeOptions({ peers: [], memory: true, mqtt: "mqtt://broker.example", insecure: true }));
   for (const [given, message] of refusals) {
