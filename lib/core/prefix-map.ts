@@ -2,6 +2,10 @@
 export class PrefixMap<T> {
   readonly #byLength = new Map<number, Map<string, Set<T>>>();
 
+  get isEmpty(): boolean {
+    return this.#byLength.size === 0;
+  }
+
   add(prefix: string, item: T): void {
     const sets = this.#byLength.get(prefix.length) ?? new Map<string, Set<T>>();
     this.#byLength.set(prefix.length, sets.set(prefix, (sets.get(prefix) ?? new Set<T>()).add(item)));

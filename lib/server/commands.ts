@@ -59,6 +59,7 @@ export function createCommands(deps: CommandsDeps): Commands {
     log,
     onBulkDeletion: deletions.add,
     toPeers: (publication) => broadcast.publish(publication),
+    messagesDelivered: () => broadcast.delivered(),
     countAtPeers: (channels) => broadcast.countSubscribers(channels),
   });
   return { runner, broadcast };

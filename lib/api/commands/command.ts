@@ -45,6 +45,8 @@ export interface CommandContext {
   readonly pause: ClientPause;
   readonly refusals: Refusals;
   readonly channels: Channels;
+  /** Resolves when the peers have delivered what this node has published so far. */
+  readonly messagesDelivered?: (() => Promise<void>) | undefined;
   readonly keyEvents: KeyEvents;
   readonly scripts: Scripts;
   /** Cluster time. */

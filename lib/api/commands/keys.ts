@@ -352,7 +352,9 @@ async function scan(store: CommandContext, [cursor, ...options]: readonly Buffer
 }
 
 /** When the text keys end, the same page goes on with the binary keys. The name in a cursor therefore tells its range. */
-async function scanPage({ keyspace, database }: CommandContext, { prefixes }: KeyPattern, after: string | undefined, limit: number) {
+async function scanPage(store: CommandContext, { prefixes }: KeyPattern, after: string | undefined, limit: number) {
+  const { keyspace, database } = store;
+  addToReadSet(store, prefixes);
   const base = databasePrefix(database);
   const [first, second] = after?.startsWith(BINARY_KEYS) === true ? prefixes.slice(-1) : prefixes;
   const page = await keyspace.list({ ...PAGE, limit, prefix: base + first!, ...(after !== undefined && { after: base + after }) });
@@ -376,6 +378,7 @@ async function allKeys(store: CommandContext, [pattern]: readonly Buffer[]): Pro
 async function* matchingKeys(store: CommandContext, pattern: KeyPattern): AsyncGenerator<string[]> {
   const isOwn = await store.ownKeys?.();
   const prefix = databasePrefix(store.database);
+  addToReadSet(store, pattern.prefixes);
   let isFirst = true;
   for (const start of pattern.prefixes) {
     const nextPage = store.keyspace.pager({ prefix: prefix + start, ...PAGE });
@@ -390,11 +393,16 @@ async function* matchingKeys(store: CommandContext, pattern: KeyPattern): AsyncG
   }
 }
 
+/** Only the outermost transaction is validated against the store. */
+function addToReadSet({ drafts, database }: CommandContext, prefixes: readonly string[]): void {
+  for (const prefix of prefixes) drafts?.[0]?.options.addPrefix?.(databasePrefix(database) + prefix);
+}
+
 type Listed = readonly { readonly key: string; readonly value: KvValue }[];
 
 /**
  * Applies a transaction's own changes to a page of stored keys. The first page, for which `prefix` is that of the database, also gets the
- * keys that the transaction has created. The other keys do not join its read set, so its commit does not notice if they change.
+ * keys that the transaction has created.
  */
 function asDrafted({ drafts, values }: CommandContext, stored: Listed, prefix: string | undefined): Listed {
   if (drafts === undefined) return stored;
@@ -417,6 +425,7 @@ const DRAWS_MAX = 32;
 async function randomKey(store: CommandContext): Promise<Reply> {
   const { keyspace, database, drafts, values } = store;
   const prefix = databasePrefix(database);
+  addToReadSet(store, EVERY_KEY.prefixes);
   for (let draws = 0; draws < DRAWS_MAX; draws++) {
     const key = await keyspace.draw({ prefix, others: createdIn(drafts, prefix), random: Math.random }, betweenCounts);
     if (key === undefined) break;

@@ -35,7 +35,7 @@ import { WatchNotes } from "./transactions/watch-notes.ts";
 import { isTurnOver, nextTurn, takeTurns } from "../../runtime/turns.ts";
 import { createValues } from "./values.ts";
 
-export interface RunnerDeps extends Pick<CommandContext, "onBulkDeletion"> {
+export interface RunnerDeps extends Pick<CommandContext, "onBulkDeletion" | "messagesDelivered"> {
   readonly kv: LocalKv;
   /** By default `kv` has every key. */
   readonly keyspace?: Keyspace;
@@ -81,6 +81,7 @@ export function createCommandRunner({
   toPeers,
   countAtPeers,
   onBulkDeletion,
+  messagesDelivered,
   log,
 }: RunnerDeps): CommandRunner {
   const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
@@ -92,7 +93,7 @@ export function createCommandRunner({
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
     ...{ values, transactions: new Transactions(backend, nextTurn), cursors: new Cursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs, pause: new ClientPause() },
-    ...{ valueBytesMax, hasRivalWriters, nodeCommands: new Map(), onBulkDeletion, refusals: new Refusals(nowMs, log) },
+    ...{ valueBytesMax, hasRivalWriters, nodeCommands: new Map(), onBulkDeletion, messagesDelivered, refusals: new Refusals(nowMs, log) },
   };
   return {
     store,

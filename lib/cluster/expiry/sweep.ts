@@ -61,7 +61,7 @@ export interface SweepDeps {
   readonly hasSpokes: () => boolean;
   readonly isShortOfSpace: () => boolean;
   /** The keys that transactions have reserved. */
-  readonly unswept: ReadonlySet<EntryKey>;
+  readonly unswept: Pick<ReadonlySet<EntryKey>, "has">;
 }
 
 export interface Swept {

@@ -2,26 +2,36 @@
 import { keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import { ownerOf } from "../../core/data/reserved-keys.ts";
 import type { ChangeTracker, TrackedChanges } from "../../core/interface/operation.ts";
+import { PrefixMap } from "../../core/prefix-map.ts";
 import type { Changed } from "../../core/store/change.ts";
 import type { WriteBatch } from "./write-batch.ts";
 
 interface Tracked {
   readonly wanted: TrackedChanges;
   readonly keys: EntryKey[];
+  readonly prefixes: EntryKey[];
   hasChanged: boolean;
 }
 
 export class ChangeTrackers {
   /** The trackers that have seen no change so far. */
   readonly #byKey = new Map<EntryKey, Set<Tracked>>();
+  readonly #byPrefix = new PrefixMap<Tracked>();
+  readonly #openBatch: () => WriteBatch;
   #inFlight: WriteBatch | undefined;
 
+  constructor(openBatch: () => WriteBatch) {
+    this.#openBatch = openBatch;
+  }
+
   track(wanted: TrackedChanges): ChangeTracker {
-    const tracked: Tracked = { wanted, keys: [], hasChanged: false };
+    const tracked: Tracked = { wanted, keys: [], prefixes: [], hasChanged: false };
     return {
       add: (key) => this.#add(tracked, keyToBytes(key)),
+      addPrefix: (prefix) => this.#addPrefix(tracked, keyToBytes(prefix)),
       hasChanged: () => tracked.hasChanged,
       isChanging: (key) => this.#inFlight?.changedKeys.has(keyToBytes(key)) === true,
+      isPrefixChanging: () => tracked.prefixes.some((prefix) => this.#inFlight?.changesUnder(prefix) || this.#openBatch().changesUnder(prefix)),
       stop: () => this.#remove(tracked),
     };
   }
@@ -32,7 +42,7 @@ export class ChangeTrackers {
 
   onDurable({ outputs }: WriteBatch): void {
     this.#inFlight = undefined;
-    if (this.#byKey.size === 0) return;
+    if (this.#byKey.size === 0 && this.#byPrefix.isEmpty) return;
     for (const [output] of outputs) {
       if (output.type === "arrived") for (const key of output.keys) this.#report(key, undefined);
       else if (output.type === "changed") for (const change of output.changes) this.#report(change.key, change);
@@ -40,7 +50,13 @@ export class ChangeTrackers {
   }
 
   #report(key: EntryKey, change: Changed | undefined): void {
-    for (const tracked of this.#byKey.get(ownerOf(key)) ?? []) {
+    const owner = ownerOf(key);
+    for (const trackers of this.#byPrefix.matching(owner)) this.#tell(trackers, change);
+    this.#tell(this.#byKey.get(owner) ?? [], change);
+  }
+
+  #tell(trackers: Iterable<Tracked>, change: Changed | undefined): void {
+    for (const tracked of trackers) {
       if (tracked.wanted === "writes" && change !== undefined && onlyRemoves(change)) continue;
       tracked.hasChanged = true;
       this.#remove(tracked);
@@ -53,7 +69,14 @@ export class ChangeTrackers {
     this.#byKey.set(key, (this.#byKey.get(key) ?? new Set<Tracked>()).add(tracked));
   }
 
+  #addPrefix(tracked: Tracked, prefix: EntryKey): void {
+    if (tracked.hasChanged) return;
+    tracked.prefixes.push(prefix);
+    this.#byPrefix.add(prefix, tracked);
+  }
+
   #remove(tracked: Tracked): void {
+    for (const prefix of tracked.prefixes.splice(0)) this.#byPrefix.delete(prefix, tracked);
     for (const key of tracked.keys.splice(0)) {
       const others = this.#byKey.get(key);
       if (others?.delete(tracked) === true && others.size === 0) this.#byKey.delete(key);

@@ -6,6 +6,7 @@ import { keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import { ownerOf } from "../../core/data/reserved-keys.ts";
 import type { Exempt, Reserve } from "../../core/interface/reserve.ts";
 import { KeyQueue } from "../../core/key-queue.ts";
+import type { Unswept } from "../expiry/unswept.ts";
 
 /** How long the reservation of a short transaction can delay others. Well below the time after which a peer gives up on a push. */
 export const RESERVATION_MS_MAX = 1_000;
@@ -14,8 +15,7 @@ export interface ReservationsDeps {
   /** Resolves when all inputs accepted so far are durable. */
   readonly flush: () => Promise<unknown>;
   readonly later: ((afterMs: number, task: () => void) => void) | undefined;
-  /** The keys that sweeps pass over. */
-  readonly unswept: Set<EntryKey>;
+  readonly unswept: Unswept;
 }
 
 export class Reservations {
@@ -27,15 +27,16 @@ export class Reservations {
     this.#deps = deps;
   }
 
-  readonly reserve: Reserve = async (names, task, { extraMs = 0, delaysSweeps = false } = {}) => {
+  readonly reserve: Reserve = async (names, task, { extraMs = 0, delaysSweeps = false, prefixes = [] } = {}) => {
     const { flush, later, unswept } = this.#deps;
     const keys = names.map(keyToBytes);
+    const ranges = prefixes.map(keyToBytes);
     const release = await new Promise<() => void>((grant) => {
-      void this.#queue.run(keys, async () => {
-        if (delaysSweeps) for (const key of keys) unswept.add(key);
+      const hold = async (): Promise<void> => {
+        using _unswept = delaysSweeps ? unswept.add(new Set(keys), ranges) : undefined;
         await new Promise<void>(grant);
-        if (delaysSweeps) for (const key of keys) unswept.delete(key);
-      });
+      };
+      void this.#queue.run(keys, hold, ranges);
     });
     try {
       await flush();

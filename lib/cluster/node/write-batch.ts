@@ -13,6 +13,8 @@ export interface Queued {
   readonly reply?: Reply | undefined;
   /** The write has already waited once for free disk space. */
   readonly hasWaited?: boolean;
+  /** See `LocalWriteOptions`. */
+  readonly precondition?: (() => boolean) | undefined;
   /** For a slice of background work. */
   readonly onDone?: (tookMs: number) => void;
 }
@@ -40,6 +42,10 @@ export class WriteBatch {
   /** Only for a closed batch. A member counts as its key. */
   get changedKeys(): ReadonlySet<EntryKey> {
     return (this.#changedKeys ??= new Set(this.outputs.flatMap(([output]) => keysChangedBy(output)).map(ownerOf)));
+  }
+
+  changesUnder(prefix: EntryKey): boolean {
+    return this.outputs.some(([output]) => keysChangedBy(output).some((key) => ownerOf(key).startsWith(prefix)));
   }
 
   add(queued: Queued): void {

@@ -6,6 +6,8 @@ export type Exempt = <T>(write: () => T) => T;
 export interface ReserveOptions {
   /** Extends the time limit for a task that is known to be slow. May be Infinity. */
   readonly extraMs?: number;
+  /** Also reserves every key that starts with one of these. */
+  readonly prefixes?: readonly string[];
   /** The expired values and members of these keys stay stored meanwhile. */
   readonly delaysSweeps?: boolean;
 }

@@ -16,7 +16,7 @@ export interface Conflict {
 export interface Backend extends DraftOptions {
   read(keys: readonly string[]): MaybePromise<Snapshot>;
   /** Stores the draft's writes atomically, unless a key that it read has changed. */
-  commit(draft: Draft): Promise<Conflict | undefined>;
+  commit(draft: Draft, reads?: ReadSet): Promise<Conflict | undefined>;
   /** For a store whose keys can change between two calls of `get`. */
   readonly openReadSet?: (pinned: ReadonlySet<string>) => ReadSet;
   /** Without it, a retry holds back no other writer. */
@@ -57,6 +57,8 @@ export function nodeBackend(kv: LocalKv, options: DraftOptions, reserve: Reserve
   const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
   return {
     ...localBackend(keys, options),
+    commit: (draft, reads) =>
+      commitTo({ write: (operations) => kv.apply(operations, { precondition: reads?.areListingsCurrent }) }, draft),
     reserve,
     hasSpace: kv.hasSpace,
     mayHideExpired: kv.mayHideExpired,

@@ -6,6 +6,8 @@ import type { PolicyName } from "../policy/names.ts";
 export interface DraftOptions {
   /** Reads a key that is not in the draft's snapshot. Without it, such a read throws `elsewhere`. */
   readonly get?: ((key: string) => KvValue | undefined) | undefined;
+  /** Adds the keys with a prefix to the read set, if the store has one. */
+  readonly addPrefix?: ((prefix: string) => void) | undefined;
   /** Without it, a deletion of what a key does not show is no write. */
   readonly mayHideExpired?: LocalKv["mayHideExpired"] | undefined;
   /** Cluster time. */

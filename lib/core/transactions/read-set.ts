@@ -24,6 +24,8 @@ export class ReadSet {
   readonly #tracker: ChangeTracker;
   readonly #pinned: ReadonlySet<string>;
   readonly #reads = new Map<string, Read>();
+  /** The ranges that were listed. */
+  readonly prefixes = new Set<string>();
   #areAllPinned = true;
 
   /** The `pinned` keys are read as of now. A reader that uses no others takes effect now, and so is not disturbed by expiry. */
@@ -55,6 +57,15 @@ export class ReadSet {
     return value;
   };
 
+  /** Call before listing the keys with a prefix. Any later change under it then fails the attempt, also a new key. */
+  readonly addPrefix = (prefix: string): void => {
+    if (!this.prefixes.has(prefix)) this.#tracker.addPrefix(prefix);
+    this.prefixes.add(prefix);
+  };
+
+  /** No tag stands for a range, so a commit asks this at its turn. */
+  readonly areListingsCurrent = (): boolean => this.prefixes.size === 0 || !(this.hasChanged || this.#tracker.isPrefixChanging());
+
   /** Whether the reads show one state. `willCommit`: a commit follows, which compares all tags. */
   *validate(willCommit: boolean): Steps<boolean> {
     const atMs = this.#areAllPinned ? this.#startMs : this.#nowMs();
@@ -65,7 +76,7 @@ export class ReadSet {
       const mayDiffer = (read.isVolatile && !willCommit) || this.#tracker.isChanging(key);
       if (mayDiffer && this.#kv.getAt(key, atMs)?.tag !== read.version?.tag) return false;
     }
-    return !this.hasChanged;
+    return !this.hasChanged && this.areListingsCurrent();
   }
 
   close(): void {

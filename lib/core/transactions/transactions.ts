@@ -51,6 +51,7 @@ interface Start {
 
 interface Lost extends Conflict {
   readonly keys: readonly string[];
+  readonly prefixes: readonly string[];
   readonly fitsSnapshot: boolean;
   readonly tookMs: number;
 }
@@ -111,14 +112,17 @@ export class Transactions {
       pinned: job.kind === "write" || job.kind === "shared" ? [] : declared,
     };
     let extraMs = 0;
+    let prefixes: readonly string[] = [];
     for (let conflicts = 0; mayRetry(conflicts); conflicts++) {
       // Sweeps do not queue. If the first reservation kept them out, a key that is read all the time would never be swept.
-      const options = { extraMs, delaysSweeps: conflicts > 1 };
+      const options = { extraMs, prefixes, delaysSweeps: conflicts > 1 };
       const outcome = await this.#reserving(reserved, options, (exempt) => this.#attempt(job, start, exempt));
       if ("result" in outcome) return outcome.result;
       if (job.kind === "shared" && conflicts > 0) throw new ConcordError("condition-failed", "the keys of a shared commit keep changing");
       const { keys, fitsSnapshot, tookMs, current = NO_SNAPSHOT } = outcome;
       if (!fitsSnapshot) for (const key of keys) reserved.add(key);
+      // A body that keeps losing lists another range each time.
+      prefixes = conflicts > 1 && outcome.prefixes.length > 0 ? [""] : outcome.prefixes;
       start = { fetched: fitsSnapshot ? keys : start.fetched, known: current, pinned: keys };
       extraMs = job.kind === "long-read" ? Infinity : 2 * tookMs;
     }
@@ -130,22 +134,23 @@ export class Transactions {
     const reads = backend.openReadSet?.(new Set(start.pinned));
     try {
       const snapshot = reads === undefined ? await this.#fetch(start) : snapshotOf(start.fetched, start.fetched.map(reads.get));
-      const draft = new Draft(reads === undefined ? backend : { ...backend, get: reads.get }, snapshot);
+      const draft = new Draft(reads === undefined ? backend : { ...backend, get: reads.get, addPrefix: reads.addPrefix }, snapshot);
       const startedMs = backend.nowMs();
       const [ended] = await Promise.allSettled([body(draft, reads)]);
       const tookMs = Math.max(0, backend.nowMs() - startedMs);
       const willCommit = ended.status === "fulfilled" && draft.hasWrites;
-      const hasOnlyValues = kind !== "long-read" && readsOnlyValues(draft);
+      const prefixes = [...(reads?.prefixes ?? [])];
+      const hasOnlyValues = kind !== "long-read" && prefixes.length === 0 && readsOnlyValues(draft);
       const isSnapshot = hasOnlyValues && [...draft.reads().keys()].every((key) => snapshot.has(key));
       let conflict: Conflict | undefined = {};
       // An error counts only if it comes from a state that existed.
       if (reads === undefined || isSnapshot || (await withPauses(reads.validate(willCommit), () => backend.pause?.()))) {
         if (ended.status === "rejected") throw ended.reason;
-        conflict = willCommit ? await exempt(() => backend.commit(draft)) : undefined;
+        conflict = willCommit ? await exempt(() => backend.commit(draft, reads)) : undefined;
         if (conflict === undefined) return { result: ended.value };
       }
       const keys = reads?.keys ?? [];
-      return { ...conflict, keys, tookMs, fitsSnapshot: hasOnlyValues && keys.length <= STEP.items };
+      return { ...conflict, keys, prefixes, tookMs, fitsSnapshot: hasOnlyValues && keys.length <= STEP.items };
     } finally {
       reads?.close();
     }
@@ -155,9 +160,9 @@ export class Transactions {
     return fetched.every((key) => known.has(key)) ? known : this.#backend.read(fetched);
   }
 
-  #reserving<T>(keys: ReadonlySet<string>, options: ReserveOptions, task: (exempt: Exempt) => Promise<T>): Promise<T> {
+  #reserving<T>(keys: ReadonlySet<string>, options: Required<ReserveOptions>, task: (exempt: Exempt) => Promise<T>): Promise<T> {
     const { reserve } = this.#backend;
-    if (reserve === undefined || keys.size === 0) return task((write) => write());
+    if (reserve === undefined || keys.size + options.prefixes.length === 0) return task((write) => write());
     this.#reservations++;
     return reserve([...keys], task, options).finally(() => this.#reservations--);
   }

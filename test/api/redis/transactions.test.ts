@@ -284,3 +284,16 @@ test("after a failed SELECT no command touches database 0, until SELECT 0", asyn
   t.is(read(kv, "a"), "1");
   t.deepEqual([await send("SELECT", "0"), await send("GET", "a")], ["+OK", "$1"]);
 });
+
+test("a listing is validated at the commit's turn, so a key that is created after the body makes it run again", async (t) => {
+  const node = await createDrivenNode("a");
+  const store = storeOf(node);
+  let runs = 0;
+  await runAtomically(store, async (draft) => {
+    const seats = (await run(draft, "KEYS seat:*")) as readonly Reply[];
+    // This reservation keeps the commit waiting after its validation, and adds a key meanwhile.
+    if (runs++ === 0) void node.node.reservations.reserve(["count"], () => flushMicrotasks().then(() => put(node.kv, "seat:1", 1)));
+    return run(draft, `SET count ${seats.length}`);
+  });
+  t.deepEqual([runs, read(node.kv, "count")], [2, "1"]);
+});

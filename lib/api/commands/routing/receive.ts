@@ -13,10 +13,11 @@ import { NAME_OF_MEMBER_EDITS } from "../../../core/wire/release-14.ts";
 import { inTurns } from "../../../runtime/turns.ts";
 import { WAIT_AT_HOLDER } from "./copies.ts";
 import { decodeForwarded, encodeForwardedReply, MISSING_SCRIPT, type Forwarded } from "./forwarded.ts";
+import { AWAIT_MESSAGES } from "./message-order.ts";
 import { errorReplyOf, runInOrder, type Piped } from "./in-order.ts";
 
 const BETWEEN_NODES = new Map(
-  [WAIT_AT_HOLDER, WATCH_AT_HOLDER, RESTORE_DEADLINE, READ_MEMBERS, CHANGE_MEMBERS].map((command) => [command.name, command]),
+  [AWAIT_MESSAGES, WAIT_AT_HOLDER, WATCH_AT_HOLDER, RESTORE_DEADLINE, READ_MEMBERS, CHANGE_MEMBERS].map((command) => [command.name, command]),
 );
 BETWEEN_NODES.set(NAME_OF_MEMBER_EDITS, CHANGE_MEMBERS);
 

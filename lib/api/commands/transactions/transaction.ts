@@ -3,11 +3,12 @@
  * show a part of it.
  */
 import type { ChangeTracker } from "../../../core/interface/operation.ts";
-import { isLinearizable } from "../../../core/interface/remote.ts";
+import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { spread, throwIfFailed } from "../../../core/routing/spread.ts";
 import { keysOf, ONE_KEY, type Command, type Queued, type CommandContext } from "../command.ts";
 import { NULL_ARRAY, OK, CommandError, Status, type Reply } from "../reply.ts";
+import { publisherOfAll } from "../routing/message-order.ts";
 import { keyOf } from "../values.ts";
 import { WATCHED_HERE } from "./watch-notes.ts";
 
@@ -59,6 +60,11 @@ export class Transaction {
   /** The number of commands since MULTI. */
   get queued(): number | undefined {
     return this.#queue?.length;
+  }
+
+  /** Where EXEC would publish messages, if any. */
+  get publisher(): Source | undefined {
+    return publisherOfAll(this.#store, this.#queue ?? [], this.#watched.tags.keys().next().value);
   }
 
   begin(): Reply {
