@@ -99,7 +99,7 @@ export const exportCommand = createCommand({
       );
     if (isUnconfirmed) progress.log(`keys may be missing: ${UNCONFIRMED} (see concord doctor)`);
     if (lost > 0) progress.log(`${lost} keys are missing: the node's disk lost them, and no peer has sent them yet (see concord status)`);
-    return lost + changed.length > 0 || isUnconfirmed || others || writer.hasLeftOut?.() === true ? EXIT.needsFix : EXIT.done;
+    return lost + changed.length + hiding.size > 0 || isUnconfirmed || others || writer.hasLeftOut?.() === true ? EXIT.needsFix : EXIT.done;
   },
 });
 

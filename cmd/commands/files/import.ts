@@ -62,7 +62,7 @@ export const importCommand = createCommand({
     `Detects gzip and these formats: ${FORMATS.map(({ title, samples }) => `${title} (${samples.join(" or ")})`).join("; ")}.`,
     "The whole file is checked before the first write. Then each record is stored or refused on its own. Keys that already hold the same value are not " +
       "written, so running the command again resumes an interrupted import.",
-    "Exit code 1 means that records were refused or left out, or that --replace deleted nothing because the file is incomplete. To restore a whole node, use concord restore.",
+    "Exit code 1 means that something was refused or left out, that a key was repeated, or that the input is incomplete. To restore a whole node, use concord restore.",
   ],
   args,
   conflicts: [["only-new", "replace"]],
@@ -99,7 +99,9 @@ async function run(flags: Flags, terminal: Terminal, sources: Sources): Promise<
     });
     progress.clear();
     print(result, opened, flags, terminal, progress);
-    return result.refused > 0 || result.hasLeftOut || (flags.replace && result.incomplete !== undefined) ? EXIT.needsFix : EXIT.done;
+    return result.refused > 0 || result.hasLeftOut || result.incomplete !== undefined || hasRepeats(result, opened)
+      ? EXIT.needsFix
+      : EXIT.done;
   } finally {
     progress.clear();
     await input?.close();
@@ -177,11 +179,15 @@ function applyPrefixes(parsed: Parsed, { prefix, under }: Flags, target: number 
   return { ...parsed, key: databasePrefix(target ?? database) + key };
 }
 
+/** SCAN may return a key twice, with the same value. In a file, one record replaces the other. */
+function hasRepeats({ repeated }: Tally, { format }: Pick<Input, "format">): boolean {
+  return repeated > 0 && format !== "redis";
+}
+
 function print(result: Result, { format }: Input, flags: Flags, { stdout }: Terminal, { log }: Progress): void {
   const { changed, equal, kept, deleted, repeated, refused, rejections, incomplete } = result;
   const warnings = [...result.warnings].map(([message, count]) => `${message} (${count})`);
-  // SCAN may return a key twice, with the same value.
-  if (repeated > 0 && format !== "redis")
+  if (hasRepeats(result, { format }))
     warnings.push(`keys were repeated; the ${flags["only-new"] ? "first" : "last"} value counts (${repeated})`);
   if (incomplete !== undefined) warnings.push(`the input is incomplete: ${incomplete}`);
   for (const warning of warnings) log(`warning: ${warning}`);

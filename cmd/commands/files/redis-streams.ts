@@ -81,7 +81,8 @@ export class StreamCommands {
     }
     // The leftovers of a destroyed group.
     if (!this.#groups.has(group)) return;
-    if ("late" in element) return this.#warn("records that arrived behind a group's position will not be delivered to that group");
+    if ("late" in element)
+      return this.#warn("records that arrived behind a group's position will not be delivered to that group", 1, "left out");
     if ("seenMs" in element) return this.#emit(["XGROUP", "CREATECONSUMER", key, group, bytesOf(element.consumer)]);
     const { consumer, pending, deliveredMs, deliveries } = element;
     this.#addPlaceholder(parseStreamId(pending)!);

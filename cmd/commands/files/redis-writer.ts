@@ -94,7 +94,7 @@ export class RedisWriter {
     if (!PLAIN_TYPES.has(contentTypeOf(line))) this.#warn("media types were left out");
     // The value of concurrent HyperLogLogs is their union.
     const siblings = value.startsWith("HYLL") ? [] : (elementsOf(line.get("siblings") ?? "") ?? []);
-    this.#warn(OTHER_VALUES, siblings.length);
+    this.#warn(OTHER_VALUES, siblings.length, "left out");
   }
 
   #writeMembers(type: keyof typeof ADD_COMMANDS, json: string, fieldTtls = "{}"): void {
@@ -122,8 +122,8 @@ export class RedisWriter {
   };
 
   readonly #warn = (message: string, count = 1, loss?: "left out"): void => {
-    this.hasLeftOut ||= loss === "left out";
     if (count === 0) return;
+    this.hasLeftOut ||= loss === "left out";
     const warning = this.warnings.get(message) ?? { count: 0, key: this.#current.name };
     warning.count += count;
     this.warnings.set(message, warning);

@@ -84,7 +84,7 @@ export async function openRedis(from: string, isSingle: boolean): Promise<Input>
     database: isSingle ? undefined : named,
     records: databases.slice(1).reduce((sum, number) => sum + sizes.get(number)!, Number(await send("DBSIZE"))),
     async *read(report) {
-      reportUnreadData(info, sizes, databases, report);
+      reportUnreadData(info, sizes, databases, url.pathname.length > 1, report);
       const source = { send, hasFieldTtls: await supportsFieldTtls(send, report) };
       for (const database of databases) {
         if (database !== databases[0]) await send("SELECT", String(database));
@@ -95,12 +95,21 @@ export async function openRedis(from: string, isSingle: boolean): Promise<Input>
   };
 }
 
-function reportUnreadData(info: string | undefined, sizes: ReadonlyMap<number, number>, read: readonly number[], report: Report): void {
-  if (info === undefined) return report.warn("the server refused INFO, so other databases were not checked for keys");
+/** `isChosen`: the URL names one database, so the rest of the server is not missed. */
+function reportUnreadData(
+  info: string | undefined,
+  sizes: ReadonlyMap<number, number>,
+  read: readonly number[],
+  isChosen: boolean,
+  report: Report,
+): void {
+  const warn = (message: string, count = 1): void => report.warn(message, count, isChosen ? undefined : "left out");
+  if (info === undefined) return warn("the server refused INFO, so other databases were not checked; end the URL with /0, /1 and so on");
   for (const [number, keys] of sizes) {
-    if (!read.includes(number)) report.warn(`keys in database ${number} were not imported; end the URL with /${number} for them`, keys);
+    const target = number < DATABASES ? "" : " and add --database";
+    if (!read.includes(number)) warn(`keys in database ${number} were not imported; end the URL with /${number}${target} for them`, keys);
   }
-  if (/^number_of_functions:[1-9]/m.test(info)) report.warn("the server's functions were not imported; send their code with EVAL");
+  if (/^number_of_functions:[1-9]/m.test(info)) warn("the server's functions were not imported; send their code with EVAL");
   if (/^cluster_enabled:1/m.test(info)) report.incomplete("the server is one shard of a Redis Cluster; import from each primary");
 }
 
@@ -112,7 +121,8 @@ async function supportsFieldTtls(send: Send, report: Report): Promise<boolean> {
   } catch (error) {
     const { message } = error as Error;
     if (message.includes("WRONGTYPE")) return true;
-    if (!/unknown command/i.test(message)) report.warn("the server refused HPTTL, so hash fields were imported without expiry times");
+    if (!/unknown command/i.test(message))
+      report.warn("the server refused HPTTL, so hash fields were imported without expiry times", 1, "left out");
     return false;
   }
 }

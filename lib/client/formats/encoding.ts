@@ -1,6 +1,7 @@
 /** Decodes a file. A code page cannot be told from the bytes, so only a byte order mark or the user can name another encoding than UTF-8. */
 import { Buffer } from "node:buffer";
-import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
+// The decoder of Node.js misreads half of code page 949.
+import { getBOMEncoding, TextDecoder } from "@exodus/bytes/encoding.js";
 import { FormatError, type Text } from "./records.ts";
 
 /** Reads the file from its start on each call. */
@@ -8,12 +9,15 @@ export type Bytes = () => AsyncIterable<Uint8Array>;
 
 const ADVICE = 'name its encoding, such as --encoding=windows-1252 for Western Europe, or save it as UTF-8, which Excel calls "CSV UTF-8"';
 
+/** What Windows calls the code pages that the Encoding Standard knows by other names. */
+const CODE_PAGES: Readonly<Record<string, string>> = { 874: "windows-874", 932: "shift_jis", 936: "gbk", 949: "euc-kr", 950: "big5" };
+
 /** `name`: the value of --encoding. Throws FormatError. */
 export async function encodingOf(bytes: Bytes, name = "utf-8"): Promise<string> {
   try {
-    name = new TextDecoder(name).encoding;
+    name = new TextDecoder(CODE_PAGES[/^(?:cp|ms|windows)-?(\d+)$/i.exec(name)?.[1] ?? ""] ?? name).encoding;
   } catch {
-    throw new FormatError(`--encoding=${name} is unknown; try windows-1252, windows-1251, utf-16le, macintosh, shift_jis or gbk`);
+    throw new FormatError(`--encoding=${name} is unknown; try windows-1252, windows-1251, utf-16le, macintosh, cp932, cp949 or gbk`);
   }
   return getBOMEncoding(await firstBytes(bytes(), 3)) ?? name;
 }

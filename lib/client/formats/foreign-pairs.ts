@@ -17,6 +17,8 @@ const MAY_BE_FOREIGN = /"(?:type|metadata|expiration|expiration_ttl|base64)"\s*:
 const UNIX_SECONDS_MIN = 1e9;
 const UNIX_MS_MIN = 1e11;
 
+const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/;
+
 /** Translates the pairs of one file. The result throws FormatError if they come from several Redis databases, whose keys would collide. */
 export function createTranslator(report: Report): (parsed: Parsed) => Parsed | undefined {
   let firstDatabase: string | undefined;
@@ -68,17 +70,19 @@ function translateExpiry(pair: PairJson, warn: Report["warn"]): "live" | "expire
   return "live";
 }
 
-/** A dump's `ttl` may be seconds, a Unix time in seconds or in milliseconds, or one of Redis's two negative codes. */
+/** A dump's `ttl` may be seconds, a Unix time in seconds or in milliseconds, an ISO time, or one of Redis's two negative codes. */
 function translateRedisTtl(pair: PairJson, warn: Report["warn"]): "live" | "expired" {
   const ttl = tryParse(pair.get("ttl"));
   // Redis reports -1 for a key without a TTL, and -2 for one that is gone.
   if (ttl === -1) pair.delete("ttl");
   if (ttl === -2) return "expired";
+  if (typeof ttl === "string" && ISO_TIME.test(ttl) && Date.parse(ttl) > 0) return expireAt(pair, Date.parse(ttl));
   if (typeof ttl !== "number" || ttl < UNIX_SECONDS_MIN) return "live";
   const unixMs = ttl >= UNIX_MS_MIN ? ttl : ttl * 1000;
   // Some programs write "never" as 50 years, or 1576800000. As a Unix time that is in 2019, and the key would be dropped.
   const isDuration = ttl < UNIX_MS_MIN && unixMs <= Date.now();
-  warn(isDuration ? "a ttl that may be a past Unix time was read as seconds: over 30 years" : "a ttl was read as a Unix time");
+  if (isDuration) warn("a ttl that may be a past Unix time was read as seconds: over 30 years", 1, "left out");
+  else warn("a ttl was read as a Unix time");
   return isDuration ? "live" : expireAt(pair, unixMs);
 }
 
@@ -96,7 +100,7 @@ function takeNumber(pair: PairJson, name: string): number | undefined {
 }
 
 /** What a dump says about a key beside its content. */
-const OF_DUMP = ["type", "db", "size", "mem", "memoryUsage", "time", "timestamp"];
+export const OF_DUMP = ["type", "db", "size", "mem", "memoryUsage", "time", "timestamp", "event", "operation"];
 
 /** Replaces Redis's `type`, unless the pair already says in Concord's terms what it is. */
 function translateType(pair: PairJson, warn: Report["warn"]): void {

@@ -9,7 +9,7 @@ import { decode, encodingOf, type Bytes } from "./encoding.ts";
 import { looksLikeEnv, readEnv } from "./env.ts";
 import { hasOnly, hasString, isListOf, shapeOf, someRecordHas, type JsonShape } from "./json-shape.ts";
 import { isBlank, LINE_END } from "./lines.ts";
-import { readHeader, readNative } from "./native-format.ts";
+import { readHeader, readNative, reformattedExport } from "./native-format.ts";
 import { couchReader, ETCD_V2, isConsul, isEtcd, isEtcdV2, mayBeConsul, readConsul, readEtcd } from "./other-stores.ts";
 import { isTuple, PAGE_MEMBERS, readMembers, readPage, readPairLines, readPairs } from "./pairs.ts";
 import { readProperties } from "./properties.ts";
@@ -65,8 +65,9 @@ export const FORMATS: readonly Format[] = [
     title: "a Concord export",
     samples: ["concord export"],
     keyMember: /^key$/i,
-    match({ sample }) {
+    match({ sample, json }) {
       const header = readHeader(firstLine(sample));
+      if (header === undefined && json?.members.get("concord") === '"export"') throw reformattedExport(json.kind === "array");
       return header && { ...header, read: readNative };
     },
   },
@@ -102,10 +103,7 @@ export const FORMATS: readonly Format[] = [
     name: "object",
     title: "a JSON object whose members are the keys",
     samples: ['{"a":1,"b":{"c":2}}'],
-    match: ({ json }, { format }) =>
-      json !== undefined && (format === "object" ? json.kind !== "array" : json.kind === "object" && !hasTypedId(json))
-        ? { read: format === undefined && isByDatabase(json) ? readDatabases : readMembers }
-        : undefined,
+    match: matchObject,
   },
   {
     name: "properties",
@@ -149,17 +147,22 @@ async function matchPairs({ json, text, sample }: Probe, { format }: FileOptions
   return isOneLine ? { detail: "one per line", read: readPairLines } : { read: readPairs };
 }
 
-/** As in `{"0":{"k":"v"}}`, which several tools for Redis write. */
-function isByDatabase({ members }: JsonShape): boolean {
-  return members.size > 0 && [...members].every(([name, json]) => /^(?:db)?(?:1[0-5]|\d)$/.test(name) && json.startsWith("{"));
+function matchObject({ json }: Probe, { format }: FileOptions): Match | undefined {
+  if (json === undefined || json.kind === "array") return undefined;
+  if (format === "object") return { read: readMembers };
+  if (json.kind !== "object" || hasTypedId(json)) return undefined;
+  if (!isByDatabase(json)) return { read: readMembers };
+  const [name] = json.members.keys();
+  throw new FormatError(
+    `the keys look like Redis databases: import each with jq '."${name}"' FILE | concord import - --database=${name!.replace("db", "")}, ` +
+      "or add --format=object to make each a key",
+  );
 }
 
-const readDatabases: Reader = (text, report) => {
-  report.warn(
-    `the keys look like Redis databases, and each became one key: to import what is in one, use jq '."0"' FILE | concord import -`,
-  );
-  return readMembers(text, report);
-};
+/** As in `{"0":{"k":"v"}}`, which several tools for Redis write. */
+function isByDatabase({ members }: JsonShape): boolean {
+  return members.size > 0 && [...members].every(([name, json]) => /^(?:db\d+|1[0-5]|\d)$/.test(name) && json.startsWith("{"));
+}
 
 async function matchRows(
   { sample, isWholeFile, text }: Probe,

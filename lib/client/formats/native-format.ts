@@ -58,6 +58,13 @@ export function readHeader(line: string): { readonly prefix: string; readonly ex
   throw new FormatError(`the export has format version ${JSON.stringify(version)}; import it with a newer Concord`);
 }
 
+export function reformattedExport(isArray: boolean): FormatError {
+  return new FormatError(
+    "the file is an export that another program has reformatted, so its checksum cannot be verified; import the original, or only the keys, " +
+      `whose TTLs then start anew: jq -c '${isArray ? ".[] | " : ""}select(has("key"))' FILE | concord import -`,
+  );
+}
+
 /** Throws FormatError if the file was truncated or edited. */
 export async function* readNative(text: Text, { incomplete, onExportTime }: Report): AsyncGenerator<readonly Parsed[]> {
   const hash = createHash("sha256");

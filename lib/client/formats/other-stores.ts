@@ -31,7 +31,7 @@ export const readConsul: Reader = (text, { warn }) =>
       // Folders have the value null.
       const bytes = bytesOfBase64(value === null ? "" : value);
       if (bytes === undefined) return { line, key, why: "the value is missing or not base64" };
-      if (Number(get("Flags") ?? 0) !== 0) warn("Consul flags were not imported");
+      if (Number(get("Flags") ?? 0) !== 0) warn("Consul flags were not imported", 1, "left out");
       return { line, key, fields: recordEndOf(bytes) };
     }),
   );
@@ -80,7 +80,8 @@ function parseEtcdKey(members: Members, line: number, { warn }: Report): Parsed 
   const value = bytesOfBase64(tryParse(members.get("value") ?? '""'));
   if (key === undefined || value === undefined) return { line, why: "the key or the value is not base64" };
   if (!isUtf8(key)) return { line, key: key.toString("latin1"), why: "the key is not UTF-8 text" };
-  if (!/^"?0?"?$/.test(members.get("lease") ?? "")) warn("keys with an etcd lease will not expire, because the file lacks the lease's end");
+  if (!/^"?0?"?$/.test(members.get("lease") ?? ""))
+    warn("keys with an etcd lease will not expire, because the file lacks the lease's end", 1, "left out");
   return { line, key: key.toString("utf8"), fields: recordEndOf(value) };
 }
 

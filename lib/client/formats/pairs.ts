@@ -1,7 +1,7 @@
 /** Reads key-value pairs in JSON (one per line, in an array, or in a page of GET /v1/kv), and objects whose member names are the keys. */
 import { elementsOf } from "../../core/json/json-parts.ts";
 import { parsePair, validateJson } from "../../core/json/json.ts";
-import { createTranslator } from "./foreign-pairs.ts";
+import { createTranslator, OF_DUMP } from "./foreign-pairs.ts";
 import { checkMetadata, readParts, splitRecords, splitWrapper } from "./json-splitter.ts";
 import { isBlank, linesOf } from "./lines.ts";
 import { recordOf, type Parsed, type Reader, type Report, type Text } from "./records.ts";
@@ -9,8 +9,6 @@ import { tryParse } from "./values.ts";
 
 /** The bound keeps a huge key from overflowing the regular expression engine's stack. */
 const KEY_FIRST = /^\{"key":"([^"\\\x00-\x1f]{0,1024})",/;
-
-const RIOT_MEMBERS = ["ttl", "timestamp", "time", "event", "memoryUsage"];
 
 /** A line that starts with its key is passed on unparsed, because the node validates it anyway. */
 export function parseLine(text: string, line: number): Parsed {
@@ -31,7 +29,9 @@ function parsePairRecord(text: string, line: number): Parsed {
 function parseEmptyString(text: string, line: number): Parsed | undefined {
   const { key, type, ...others } = (tryParse(text) ?? {}) as Record<string, unknown>;
   if (typeof key !== "string" || typeof type !== "string" || type.toLowerCase() !== "string") return undefined;
-  if (Object.keys(others).some((name) => !RIOT_MEMBERS.includes(name))) return undefined;
+  if (Object.keys(others).some((name) => name !== "ttl" && !OF_DUMP.includes(name))) return undefined;
+  // A live dump also has the keys that were deleted meanwhile.
+  if (others["operation"] === "DELETE" || others["event"] === "del" || others["event"] === "expired") return undefined;
   return { line, key, fields: JSON.stringify({ value: "", type, ...others }).slice(1) };
 }
 

@@ -36,7 +36,7 @@ export type Text = AsyncIterable<string>;
 
 /** Everything that a reader skips or changes without rejecting a record goes through here. */
 export interface Report {
-  /** Equal messages are counted, so a message must not name a single record. `loss`: a record or an attachment is missing. */
+  /** Equal messages are counted, so a message must not name a single record. `loss`: the result lacks something that the source holds. */
   readonly warn: (message: string, count?: number, loss?: "left out") => void;
   /** The source holds only some of the keys, so a key's absence is no reason to delete it. */
   readonly incomplete: (reason: string) => void;

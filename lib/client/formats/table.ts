@@ -12,8 +12,16 @@ export interface Table extends Layout {
   /** Keep every cell as the exact string that it is. */
   readonly asText: boolean;
   readonly areQuotesGuessed: boolean;
-  /** The positions of the columns whose cells all stay strings. */
-  readonly textColumns?: ReadonlySet<number>;
+  /** The columns whose cells all stay strings, by their position. */
+  readonly textColumns?: ReadonlyMap<number, TextColumn>;
+}
+
+interface TextColumn {
+  /** The first cell that cannot be converted. */
+  readonly line: number;
+  readonly cell: string;
+  /** A reader would take the column for one of numbers or other JSON. */
+  readonly isSurprising: boolean;
 }
 
 export function describeTable({ separator, names, keyAt, valueAt, typeAt }: Table): string {
@@ -24,14 +32,26 @@ export function describeTable({ separator, names, keyAt, valueAt, typeAt }: Tabl
 }
 
 /** In whole rows, a column has one type: beside the zip code 02134, 60601 is no number either. Values of different keys may differ. */
-export async function textColumnsOf(text: Text, table: Table): Promise<Set<number>> {
-  const found = new Set<number>();
-  if (table.asText || table.valueAt !== undefined) return found;
-  const isText = (cell: string): boolean => !isBlank(cell) && jsonOfCell(withBoolean(cleanCell(cell, table, undefined))).startsWith('"');
+export async function textColumnsOf(text: Text, table: Table): Promise<Map<number, TextColumn>> {
+  if (table.asText || table.valueAt !== undefined) return new Map();
+  const firstTexts = new Map<number, { readonly line: number; readonly cell: string }>();
+  const counts = table.names.map(() => ({ converted: 0, texts: 0 }));
+  const count = ({ line, cells }: Row): void => {
+    for (const [at, cell] of cells.slice(0, counts.length).entries()) {
+      if (isBlank(cell)) continue;
+      const isText = jsonOfCell(withBoolean(cleanCell(cell, table, undefined))).startsWith('"');
+      counts[at]![isText ? "texts" : "converted"]++;
+      if (isText && !firstTexts.has(at)) firstTexts.set(at, { line, cell });
+    }
+  };
   for await (const rows of rowsOf(text, table))
-    for (const { cells } of rows.filter((row) => row.line > table.headerLine && !repeatsHeader(row.cells, table)))
-      for (const [at, cell] of cells.entries()) if (!found.has(at) && isText(cell)) found.add(at);
-  return found;
+    for (const row of rows) if (row.line > table.headerLine && !repeatsHeader(row.cells, table)) count(row);
+  const columns = Array.from(firstTexts, ([at, first]) => {
+    const { converted, texts } = counts[at]!;
+    const isSurprising = at !== table.keyAt && converted > 0 && (converted >= texts || Number.isFinite(Number(first.cell)));
+    return [at, { ...first, isSurprising }] as const;
+  });
+  return new Map(columns);
 }
 
 function repeatsHeader(cells: readonly string[], { headerLine, names }: Table): boolean {
@@ -41,11 +61,14 @@ function repeatsHeader(cells: readonly string[], { headerLine, names }: Table): 
 export async function* readTable(text: Text, table: Table, report: Report): AsyncGenerator<readonly Parsed[]> {
   if (table.skippedRows > 0) report.warn(`rows above the header on line ${table.headerLine} were skipped`, table.skippedRows);
   if (table.areQuotesGuessed) report.warn(QUOTE_WARNINGS[table.quotes]);
+  for (const [at, { line, cell, isSurprising }] of table.textColumns ?? [])
+    if (isSurprising)
+      report.warn(`column ${quoteNames([table.names[at]!])} stays text, because of the cell ${quoteNames([cell])} on line ${line}`);
   const unused = unusedColumns(table);
   for await (const rows of rowsOf(text, table)) {
     const data = rows.filter(({ line, cells }) => line > table.headerLine && !cells.every(isBlank));
     yield data.flatMap((row) => {
-      for (const { at, warning } of unused) if (!isBlank(row.cells[at] ?? "")) report.warn(warning);
+      for (const { at, warning } of unused) if (!isBlank(row.cells[at] ?? "")) report.warn(warning, 1, "left out");
       return parseRow(row, table, report) ?? [];
     });
   }
@@ -83,7 +106,7 @@ function parseRow({ line, cells }: Row, table: Table, report: Report): Parsed | 
   }
   if (cells.length <= valueAt) return { line, key, why: "the row has no value cell" };
   if (isExported || type === "string") return parseTyped(line, key, cellAt(valueAt), type);
-  if (type !== "") report.warn('types other than "text", "string", "json" and media types were ignored');
+  if (type !== "") report.warn('types other than "text", "string", "json" and media types were ignored', 1, "left out");
   return recordOf(line, key, jsonAt(valueAt));
 }
 

@@ -120,6 +120,7 @@ export class LossyWriter {
       return "";
     }
     for (const [name, message] of Object.entries(METADATA)) if (members.has(name)) warn(message);
+    this.hasLeftOut ||= members.has("siblings");
     const written = this.#format.write({ key, value, contentType }, { prefix: this.#prefix, isFirst: this.#keys === 0, warn });
     if (written === "") this.hasLeftOut = true;
     else this.#keys++;

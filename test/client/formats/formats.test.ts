@@ -103,6 +103,8 @@ const samples: Readonly<Record<string, Sample>> = {
   "a table with --text": { format: "table", options: { asText: true }, text: "key, value\na, 1\nb,TRUE\nc,'=1\n", lines: [string("a", " 1"), string("b", "TRUE"), string("c", "'=1")] },
   "an export that a spreadsheet saved": { format: "table", text: "key,value,type\r\na,TRUE,json\r\nb,TRUE,text\r\nc,1,\r\nd,1,text/html\r\n", lines: [pair("a", "true"), string("b", "TRUE"), pair("c", "1"), pair("d", '"1","contentType":"text/html"')] },
   "a table with types of its own": { format: "table", text: "key,value,type\na,3,int\nb,x,yes/no\nc,4711,string\n", lines: [pair("a", "3"), string("b", "x"), string("c", "4711")], warnings: ["types other than"] },
+  "a column of numbers with one odd cell": { format: "table", text: "key,pay,name\na,7,Ann\nb,15000.0,Bo\nc,.73,3\n", lines: [pair("a", '{"pay":"7","name":"Ann"}'), pair("b", '{"pay":"15000.0","name":"Bo"}'), pair("c", '{"pay":".73","name":"3"}')], warnings: ['column "pay" stays text, because of the cell "15000.0" on line 3'] },
+  "a live dump of RIOT": { format: "pairs", text: '{"key":"a","type":"string","operation":"UPDATE","value":"1"}\n{"key":"b","type":"string","operation":"DELETE"}', lines: [string("a", "1")], rejected: ["2: "] },
   "a table with remarks": { format: "table", text: "key,value,note\na,1,old\n", lines: [pair("a", "1")], warnings: ['column "note" was not imported'] },
   "a table with an unnamed column": { format: "table", options: { keyColumn: "id" }, text: "id,city,\n7,Rome,more\n8\n", lines: [pair("7", '{"city":"Rome"}'), pair("8", '{"city":""}')], warnings: ["column 3 has no name", "short rows"] },
   "a table with --key": { format: "table", options: { keyColumn: "ID" }, text: "\ufeffid\tname\tage\n1\tAda\t36\n\tGrace\t85\n2\tZoë\t20\tx\n", lines: [pair("1", '{"name":"Ada","age":36}')], rejected: ["3: the key cell is empty", "4 2: the row has 4 cells"] },
@@ -123,6 +125,12 @@ const samples: Readonly<Record<string, Sample>> = {
   "--key wins over key": { format: "table", options: { keyColumn: "n" }, text: '[{"n":5,"key":"k","value":1}]', lines: [pair("5", '{"key":"k","value":1}')] },
 };
 
+/** The samples that lose something without refusing a record. */
+const LOSSY = [
+  ...["pairs that have expired", "a Consul export", "etcd with --limit", "a PouchDB dump"],
+  ...["a table with types of its own", "a table with remarks", "a table with an unnamed column"],
+];
+
 /** Cuts each message to the length of the expected one. */
 function startsOf(messages: readonly string[], expected: readonly string[]): string[] {
   return messages.map((message, i) => message.slice(0, expected[i]?.length));
@@ -134,6 +142,7 @@ for (const [name, { format, text, options, lines, rejected = [], warnings = [], 
     t.deepEqual([result.format, result.lines], [format, lines]);
     t.deepEqual(startsOf(result.rejected, rejected), rejected);
     t.deepEqual(startsOf(result.warnings, warnings), warnings);
+    t.is(result.hasLeftOut, LOSSY.includes(name));
     t.is(result.incomplete?.slice(0, incomplete?.length), incomplete);
     for (const size of [1, 2, 7]) t.deepEqual(await read(text, options, [size]), result, `in chunks of ${size}`);
     for (const end of ["\r\n", "\r"]) {
@@ -171,6 +180,8 @@ const refusals: readonly (readonly [text: string, message: RegExp, options?: Fil
   ['{"a\\q":1}', /bad member name/],
   [`{${ETCD_HEADER},"kvs":[{"key":"${base64("a")}","version":1}],"count":1}`, /without --keys-only, or add --format=etcd/],
   ['{"concord":"export","version":2,"prefix":""}\n', /version 2/],
+  ['{\n "concord": "export",\n "prefix": "",\n "version": 1\n}\n{\n "key": "a",\n "value": 1\n}', /has reformatted.*jq -c 'select/],
+  ['[{"concord":"export","version":1,"prefix":""},{"key":"a","value":1}]', /has reformatted.*jq -c '\.\[\] \| select/],
   ["```csv\nkey,value\na,1\n```\n", /delete the lines that start with ```/],
   ['// saved today\n{"a":1,"b":2}\n', /JSON has no comments/],
   ["A=1", /does not match --format=json/, { format: "json" }],
@@ -226,11 +237,13 @@ test("a listing of etcd's v2 API is refused by its name, unless it is meant as a
   t.is((await read(file, { format: "object" })).lines.length, 2);
 });
 
-test("an object of Redis databases is read as keys with a warning", async (t) => {
-  const warningsOf = async (file: string, options = {}) => [...(await read(file, options)).warnings].join();
-  for (const file of ['{"0":{"k":"v"}}', '{"db0":{"a":1},"db15":{}}']) t.regex(await warningsOf(file), /look like Redis databases.*jq/);
-  for (const file of ['{"0":"zero"}', '{"0":{},"name":{}}', '{"16":{}}']) t.is(await warningsOf(file), "", file);
-  t.is(await warningsOf('{"0":{"k":"v"}}', { format: "object" }), "");
+test("an object of Redis databases is read as keys only if its format is named", async (t) => {
+  for (const file of ['{"0":{"k":"v"}}', '{"db0":{"a":1},"db20":{}}']) {
+    for (const format of [undefined, "json"])
+      await t.throwsAsync(read(file, { format }), { message: /look like Redis databases.*jq.*--database=0.*--format=object/ });
+    t.is((await read(file, { format: "object" })).format, "object");
+  }
+  for (const file of ['{"0":"zero"}', '{"0":{},"name":{}}', '{"16":{}}']) t.is((await read(file)).format, "object", file);
 });
 
 test("YAML is refused by its name", async (t) => {

@@ -1,6 +1,6 @@
 /** Runs a file's bytes through detection and its reader, in chunks of chosen sizes. */
 import { detectFile, type FileOptions } from "../../../lib/client/formats/formats.ts";
-import { isRecord, toImportLine } from "../../../lib/client/formats/records.ts";
+import { isRecord, toImportLine, type Report } from "../../../lib/client/formats/records.ts";
 
 export interface ReadResult {
   readonly format: string;
@@ -10,6 +10,7 @@ export interface ReadResult {
   readonly rejected: readonly string[];
   readonly warnings: readonly string[];
   readonly incomplete: string | undefined;
+  readonly hasLeftOut: boolean;
 }
 
 /** `sizes` is used in a cycle. */
@@ -22,13 +23,18 @@ export async function read(file: string | Uint8Array, options: FileOptions = {},
   const detected = await detectFile(() => inChunks(bytes, sizes), options);
   const [lines, rejected, warnings] = [[] as string[], [] as string[], new Set<string>()];
   let incomplete: string | undefined;
-  for await (const batch of detected.read({ warn: (message) => warnings.add(message), incomplete: (reason) => (incomplete = reason) })) {
+  let hasLeftOut = false;
+  const warn: Report["warn"] = (message, _, loss) => {
+    warnings.add(message);
+    hasLeftOut ||= loss !== undefined;
+  };
+  for await (const batch of detected.read({ warn, incomplete: (reason) => (incomplete = reason) })) {
     for (const parsed of batch) {
       if (isRecord(parsed)) lines.push(toImportLine(parsed));
       else rejected.push(`${parsed.line}${parsed.key === undefined ? "" : ` ${parsed.key}`}: ${parsed.why}`);
     }
   }
-  return { format: detected.format, description: detected.description, lines, rejected, warnings: [...warnings], incomplete };
+  return { format: detected.format, description: detected.description, lines, rejected, warnings: [...warnings], incomplete, hasLeftOut };
 }
 
 export function pair(key: string, json: string): string {

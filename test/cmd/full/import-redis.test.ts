@@ -61,6 +61,24 @@ test("databases are copied one by one or all together, and a stream keeps its la
   t.deepEqual(await Promise.all(["KEYS *", "SELECT 5", "KEYS *"].map(send)), ["[$x $y]", "+OK", "[$old:x $old:y]"]);
 });
 
+test("an import of a whole server exits with 1 if it leaves a database out, or cannot tell", async (t) => {
+  const port = await freePort();
+  const flags = ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--dir", tmpdir(), "--databases", "32"];
+  const server = spawn(needTool("redis-server"), flags, { stdio: "ignore" });
+  t.teardown(() => server.kill());
+  const redis = await createClient({ url: `redis://127.0.0.1:${port}` })
+    .on("error", () => undefined)
+    .connect();
+  t.teardown(() => redis.destroy());
+  const node = await startTestNode(t);
+  const run = async (login: string, path = "", ...more: string[]) =>
+    (await runWithStreams(importCommand, [`--from=redis://${login}127.0.0.1:${port}${path}`, ...more, `--node=${node.url}`])).exitCode;
+  for (const line of ["SET a 1", "ACL SETUSER app on >word ~* +@all -info"]) await redis.sendCommand(line.split(" "));
+  t.deepEqual([await run(""), await run("app:word@"), await run("app:word@", "/0")], [0, 1, 0]);
+  for (const line of ["SELECT 20", "SET b 1"]) await redis.sendCommand(line.split(" "));
+  t.deepEqual([await run(""), await run("", "", "--database=3"), await run("", "/20", "--database=3")], [1, 1, 0]);
+});
+
 test("groups come along with their consumers and pending records, and a repeated import changes nothing", async (t) => {
   const port = await startRedisServer(t);
   const node = await startTestNode(t);
