@@ -54,18 +54,22 @@ export interface Polled<T> {
 
 const NOT_POLLED = { value: undefined, updatedMs: 0, error: undefined };
 
-/** Polls a path while the tab is visible. */
+const LATE: ApiFailure = { ok: false, code: "away", status: 0, message: "the node is not responding" };
+
+/** Polls a path while the tab is visible. A reply that is a second later than the next poll counts as an error, until it arrives. */
 export function usePolled<T>(client: ApiClient, path: string, everyMs = POLL_MS): Polled<T> {
   const [state, setState] = useState<Omit<Polled<T>, "reload">>(NOT_POLLED);
   const reload = useRef<() => void>(() => undefined);
   useEffect(() => {
     setState(NOT_POLLED);
     let timer: ReturnType<typeof setTimeout> | undefined;
-    let isStopped = false;
+    const stopped = new AbortController();
     const poll = async (): Promise<void> => {
       clearTimeout(timer);
-      const reply = await client.send({ method: "GET", path });
-      if (isStopped) return;
+      const late = setTimeout(() => setState((before) => ({ ...before, error: before.error ?? LATE })), everyMs + 1_000);
+      const reply = await client.send({ method: "GET", path }, stopped.signal);
+      clearTimeout(late);
+      if (stopped.signal.aborted) return;
       setState((before) =>
         reply.ok ? { value: jsonOf(reply) as T, updatedMs: Date.now(), error: undefined } : { ...before, error: reply },
       );
@@ -81,7 +85,8 @@ export function usePolled<T>(client: ApiClient, path: string, everyMs = POLL_MS)
     document.addEventListener("visibilitychange", wake);
     void poll();
     return () => {
-      isStopped = true;
+      // Requests to a node that hangs would use up the browser's connections.
+      stopped.abort();
       clearTimeout(timer);
       document.removeEventListener("visibilitychange", wake);
     };
@@ -110,6 +115,25 @@ export function useAction(): readonly [isBusy: boolean, run: (action: () => Prom
     void action().finally(() => setBusy(false));
   };
   return [isBusy, run];
+}
+
+/** Text that outlasts a reload, in this tab or in all. A browser may forbid that, and it then lasts as long as the page. */
+export function useStored(name: string, where: "sessionStorage" | "localStorage"): readonly [string | undefined, (text: string) => void] {
+  const key = `concord ${location.pathname} ${name}`;
+  const [text, setText] = useState(() => inStorage(() => window[where].getItem(key) ?? undefined));
+  const store = (next: string): void => {
+    setText(next);
+    inStorage(() => window[where].setItem(key, next));
+  };
+  return [text, store];
+}
+
+function inStorage<T>(use: () => T): T | undefined {
+  try {
+    return use();
+  } catch {
+    return undefined;
+  }
 }
 
 /** Debounce delay for search fields. */

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { createApiClient, jsonOf, type ApiClient } from "./request.ts";
-import { AllClients, hrefOf, useNow, useRoute, useStatus, type Polled } from "./hooks.tsx";
+import { AllClients, hrefOf, useNow, useRoute, useStatus, useStored, type Polled } from "./hooks.tsx";
 import { KeysView } from "./keys/keys-view.tsx";
 import { HashBadge } from "./components.tsx";
 import { fingerprintsOf } from "./fingerprint.ts";
@@ -28,36 +28,68 @@ export function Page({ client }: { readonly client: ApiClient }) {
   return cluster === "none" ? <Frame client={client} /> : <ClusterPage client={client} cluster={cluster} onGrown={setCluster} />;
 }
 
+interface Choice {
+  readonly at: number;
+  /** The node that the page has left by itself. */
+  readonly left?: number;
+}
+
+/** Gives the earlier nodes a head start, so that the choice is the same each time. */
+async function firstDefined(answers: readonly Promise<number | undefined>[]): Promise<number | undefined> {
+  const delayed = answers.map(async (answer, at) => {
+    await new Promise((resolve) => setTimeout(resolve, at * HEAD_START_MS));
+    return (await answer) ?? Promise.reject(new Error("no answer"));
+  });
+  return Promise.any(delayed).catch(() => undefined);
+}
+
+const HEAD_START_MS = 200;
+
+function Absence({ client, name }: { readonly client: ApiClient; readonly name: string }) {
+  const { value, error } = useStatus(client);
+  return value !== undefined && error === undefined ? null : <>instead of {name}, which did not respond</>;
+}
+
 function ClusterPage({
   client,
   cluster: { nodes },
   onGrown,
 }: Omit<SeeViewProps, "clients" | "onMoment"> & { readonly cluster: ClusterSnapshot }) {
-  const [{ at, note }, choose] = useState({ at: 0, note: "" });
+  const [stored, store] = useStored("node", "sessionStorage");
+  const [{ at, left }, choose] = useState<Choice>({
+    at: Math.max(
+      0,
+      nodes.findIndex(({ name }) => name === stored),
+    ),
+  });
   const [moment, setMoment] = useState("");
   const clients = useMemo(() => nodes.map(({ api, url }) => createApiClient(`${client.shownBase}/${api}`, url)), [client, nodes.length]);
+  // A node that hangs still runs, so only an answer shows which one serves.
   const leave = async (): Promise<void> => {
-    const reply = await client.send({ method: "GET", path: "up" });
-    const states = reply.ok ? (jsonOf(reply) as ClusterSnapshot).nodes.slice(0, nodes.length).map(({ state }) => state) : [];
-    if (states[at] === "up" || !states.includes("up")) return;
-    const next = { at: states.indexOf("up"), note: `instead of ${nodes[at]!.name}, which did not respond` };
-    choose((chosen) => (chosen.at === at ? next : chosen));
+    const found = new AbortController();
+    const answers = clients.map(async (other, to) => {
+      const reply = to === at ? undefined : await other.send({ method: "GET", path: "status" }, found.signal);
+      return reply?.ok === true || reply?.code === "no-token" ? to : undefined;
+    });
+    const next = await firstDefined(answers);
+    found.abort();
+    if (next !== undefined) choose((chosen) => (chosen.at === at ? { at: next, left: at } : chosen));
+  };
+  const select = (to: number): void => {
+    choose({ at: to });
+    store(nodes[to]!.name);
   };
   const choice = (
     <>
       {" "}
-      <select
-        aria-label="Node"
-        value={at}
-        onChange={({ currentTarget }) => choose({ at: mayDiscard() ? Number(currentTarget.value) : at, note: "" })}
-      >
+      <select aria-label="Node" value={at} onChange={({ currentTarget }) => select(mayDiscard() ? Number(currentTarget.value) : at)}>
         {nodes.map(({ name }, i) => (
           <option key={name} value={i}>
             {name}
           </option>
         ))}
       </select>{" "}
-      <span role="status">{note}</span>
+      <span role="status">{left !== undefined && <Absence key={left} client={clients[left]!} name={nodes[left]!.name} />}</span>
     </>
   );
   return (
@@ -131,7 +163,7 @@ function Frame({ client, choice, see, moment, onAway }: FrameProps) {
           {!isSeeView && <OfflineBanner status={status} />}
           <main>
             {isSeeView && see}
-            {view === "run" && <RunView key={client.shownBase} client={client} />}
+            {view === "run" && <RunView key={client.shownBase} client={client} isAway={isAway} />}
             {/* The search stays while another node is asked for its status. */}
             {view === "keys" && (value !== undefined || choice !== undefined) && (
               <KeysView client={client} hash={value === undefined ? "" : versionOf(value)} polledMs={status.updatedMs} place={place} />
@@ -143,13 +175,17 @@ function Frame({ client, choice, see, moment, onAway }: FrameProps) {
   );
 }
 
-/** The theme follows the system setting until the user toggles it. */
+/** The theme follows the system setting unless the user has chosen the other. */
 function Settings() {
-  const [isDark, setDark] = useState(() => matchMedia("(prefers-color-scheme: dark)").matches);
-  const [isLarge, setLarge] = useState(false);
+  const [isSystemDark, setSystemDark] = useState(() => matchMedia("(prefers-color-scheme: dark)").matches);
+  const [theme, setTheme] = useStored("theme", "localStorage");
+  const [size, setSize] = useStored("size", "sessionStorage");
+  const isDark = theme === "dark" || (theme !== "light" && isSystemDark);
+  const isLarge = size === "large";
+  const setDark = (wanted: boolean): void => setTheme(wanted === isSystemDark ? "system" : wanted ? "dark" : "light");
   useEffect(() => {
     const system = matchMedia("(prefers-color-scheme: dark)");
-    const follow = (): void => setDark(system.matches);
+    const follow = (): void => setSystemDark(system.matches);
     system.addEventListener("change", follow);
     return () => system.removeEventListener("change", follow);
   }, []);
@@ -164,7 +200,7 @@ function Settings() {
         aria-pressed={isLarge}
         aria-label="Larger, for a projector"
         title="Larger, for a projector"
-        onClick={() => setLarge(!isLarge)}
+        onClick={() => setSize(isLarge ? "normal" : "large")}
       >
         A+
       </button>

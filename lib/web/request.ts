@@ -8,6 +8,7 @@ import { ClientError } from "../client/sdk/error.ts";
 import { exchange, openStream, type Fetch, type Reply as NodeReply, type Transport, type Stream } from "../client/sdk/node-request.ts";
 import { onAbort } from "../client/sdk/signals.ts";
 import { TIMER_MS_MAX } from "../core/durations.ts";
+import { PAGE_REQUESTER } from "../core/interface/problems.ts";
 
 export interface ApiRequest {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
@@ -23,7 +24,7 @@ export interface Reply extends NodeReply {
 
 export interface ApiFailure {
   readonly ok: false;
-  /** `away`: the node is unreachable. `no-token`: 401. `missing`: 404. `refused`: any other error. */
+  /** `away`: the node is unreachable, or does not serve. `no-token`: 401. `missing`: 404. `refused`: any other error. */
   readonly code: "away" | "no-token" | "missing" | "refused";
   readonly status: number;
   /** A message for the user, usually the node's own. */
@@ -35,7 +36,7 @@ export interface ApiClient {
   readonly shownBase: string;
   readonly hasToken: boolean;
   logIn(token: string): void;
-  send(request: ApiRequest): Promise<Reply | ApiFailure>;
+  send(request: ApiRequest, signal?: AbortSignal): Promise<Reply | ApiFailure>;
   /** Opens an event stream that resumes after `lastId`, and returns its raw chunks. */
   stream(path: string, signal: AbortSignal, lastId?: string): Promise<AsyncIterable<Uint8Array> | ApiFailure>;
 }
@@ -44,6 +45,8 @@ export interface ApiClient {
 const TIMEOUT_MS = 12_000;
 
 const SUCCESSES = [200, 201, 202, 204, 300];
+
+const READING_POST = /^v1\/read\b|[?&]dryRun=true/;
 
 /** A stream may be silent for any time. */
 const NO_IDLE_TIMEOUT_MS = TIMER_MS_MAX;
@@ -62,15 +65,15 @@ export function createApiClient(base: string, shownBase = base.replace(/\/$/, ""
     logIn: (token) => {
       transport = { ...transport, token };
     },
-    async send({ body, ...request }) {
+    async send({ body, ...request }, signal) {
+      const onlyReads = request.method === "GET" || READING_POST.test(request.path);
       try {
         const sent = body instanceof Blob ? new Uint8Array(await body.arrayBuffer()) : body;
-        return {
-          ok: true,
-          ...(await exchange(transport, base, { ...request, ...(sent !== undefined && { body: sent }), accepted: SUCCESSES })),
-        };
+        const headers = { ...request.headers, "x-requested-with": PAGE_REQUESTER };
+        const whole = { ...request, ...(sent !== undefined && { body: sent }), headers, onlyReads, signal, accepted: SUCCESSES };
+        return { ok: true, ...(await exchange(transport, base, whole)) };
       } catch (error) {
-        return failureOf(error);
+        return onlyReads ? failureOf(error) : failureOfWrite(error);
       }
     },
     async stream(path, signal, lastId = "") {
@@ -105,8 +108,15 @@ function failureOf(error: unknown): ApiFailure {
     const message = code === "timeout" ? `no response within ${TIMEOUT_MS / 1_000} s` : "the node is not responding";
     return { ok: false, code: "away", status: 0, message };
   }
-  const kind = status === 401 ? "no-token" : status === 404 ? "missing" : status === 502 ? "away" : "refused";
+  const kind = status === 401 ? "no-token" : status === 404 ? "missing" : status >= 502 && status <= 504 ? "away" : "refused";
   return { ok: false, code: kind, status, message: hint === undefined ? detail : `${detail}. ${hint}` };
+}
+
+/** Sending it again could add an element or an increment twice. */
+function failureOfWrite(error: unknown): ApiFailure {
+  const failure = failureOf(error);
+  const mayBeStored = (error instanceof ClientError && error.mayBeStored) || failure.status === 502 || failure.status === 504;
+  return mayBeStored ? { ...failure, message: `${failure.message}. The change may be stored, so check before you repeat it.` } : failure;
 }
 
 async function* chunksUntil(signal: AbortSignal, stream: Stream): AsyncGenerator<Uint8Array> {

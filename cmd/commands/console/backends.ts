@@ -28,7 +28,7 @@ export function localBackend({ kv, keys, name, command }: Pick<RunningNode, "kv"
       const { shown: value, writes } = await keys.why(key);
       if (value === undefined) return undefined;
       const versions = writes.filter(({ isExpired }) => !isExpired).map(({ value: { dot, writer } }) => versionOf(dot, writer));
-      return { text: formatValue({ contentType: value.contentType, bytes: value.value }), versions };
+      return { text: formatValue({ contentType: value.contentType, bytes: value.value }), versions, values: value.siblings };
     },
     async put(key, text) {
       await keys.write([{ key, value: Buffer.from(text, "utf8") }]);
@@ -48,11 +48,13 @@ export function remoteBackend(client: Client, name: string, connection: NodeConn
       const found = await client.read(key);
       if (found === undefined) return undefined;
       const why = await client.request("GET", `/v1/why/${encodeURIComponent(key)}`);
+      const head = await client.request("GET", `/v1/collections/${encodeURIComponent(key)}?limit=1&details=true`);
       const { writes } = JSON.parse(why.text) as {
         readonly writes: readonly { readonly dot: string; readonly node: string; readonly expired?: boolean }[];
       };
       return {
         text: formatValue(storedOf(found)),
+        values: (JSON.parse(head.text) as { readonly siblings?: number }).siblings ?? 1,
         versions: writes.filter(({ expired }) => expired !== true).map(({ dot, node }) => versionOf(dot, node)),
       };
     },

@@ -13,8 +13,8 @@ export interface Version {
 }
 
 export interface ConsoleStore {
-  /** Returns undefined if the key does not exist. `text` is JSON, or a description of binary data. */
-  get(key: string): Promise<{ readonly text: string; readonly versions: readonly Version[] } | undefined>;
+  /** Returns undefined if the key does not exist. `text` is JSON, or a description of binary data. A conflict has several `values`. */
+  get(key: string): Promise<{ readonly text: string; readonly versions: readonly Version[]; readonly values: number } | undefined>;
   /** `text` is JSON. */
   put(key: string, text: string): Promise<void>;
   /** Returns false if the key did not exist. */
@@ -63,7 +63,8 @@ const COMMANDS: Readonly<Record<string, Command>> = {
       const found = await backend.get(key);
       if (found === undefined) return { text: NOT_FOUND };
       const plain = found.text.startsWith('"') ? (JSON.parse(found.text) as string) : found.text;
-      return { text: `Value: ${printable(plain)}, VectorClock: ${clockOf(found.versions)}` };
+      const conflict = `\nConflict: the key has ${found.values} values; concord why shows them, and concord resolve keeps one`;
+      return { text: `Value: ${printable(plain)}, VectorClock: ${clockOf(found.versions)}${found.values > 1 ? conflict : ""}` };
     },
   },
   delete: {

@@ -3,6 +3,7 @@
  * program (mounted.ts). Its routes come from the table in routes.ts.
  */
 import { randomBytes } from "node:crypto";
+import { PAGE_REQUESTER } from "../../core/interface/problems.ts";
 import type { Handler as HonoHandler, Hono } from "hono";
 import { KEY_BYTES_MAX } from "../../core/data/codec.ts";
 import type { Log } from "../../core/ports.ts";
@@ -136,7 +137,12 @@ function createEntry({ onRejected }: AppDeps, meterOf: MeterOf): (match: RouteMa
       c.set("errorFormat", isDescribed || isV1(c.req.path) ? "problem" : errorField);
       c.set("unread", isAboutKeys ? keysUnread : othersUnread);
       await next();
-      if (isAboutKeys && c.error !== undefined && isRejection(c.res.status))
+      if (
+        isAboutKeys &&
+        c.error !== undefined &&
+        isRejection(c.res.status) &&
+        c.env.incoming.headers["x-requested-with"] !== PAGE_REQUESTER
+      )
         onRejected(rejectedRequest(route, keyIn(c), c.res.status, c.error));
     };
   };

@@ -159,6 +159,8 @@ export interface ClusterNode extends Partial<PeerFacts> {
   /** How long its data has differed from that of the queried node. */
   readonly lagMs?: number;
   readonly status?: NodeReport;
+  /** It has not answered the request for its status in time, although its pings may not have timed out yet. */
+  readonly isLate?: boolean;
   /** The queried node cannot dial it, and does not need to. So it has no status. */
   readonly isSpoke?: boolean;
   /** It does not call the queried node either, so only a hub can connect the two. */

@@ -77,7 +77,8 @@ function isSilent({ state, status, isSpoke }: ClusterNode): boolean {
 
 function describeAvailability(cluster: Cluster): string {
   const { nodes, nowMs } = cluster;
-  const up = nodes.filter(isUp);
+  const late = nodes.filter((node) => isUp(node) && node.isLate === true && node.status === undefined);
+  const up = nodes.filter((node) => isUp(node) && !late.includes(node));
   const unknown = nodes.filter(({ state }) => state === "unknown");
   const down = nodes.filter(({ state }) => state === "down");
   const cutOff = down.filter(({ isCutOff }) => isCutOff === true).map(nameOf);
@@ -92,7 +93,8 @@ function describeAvailability(cluster: Cluster): string {
     sinceMs === undefined ? `${down.length === 1 ? "is" : "are"} down` : `has been down for ${fineDurationText(nowMs - sinceMs)}`;
   const downText = `${listed(down.map(nameOf))} ${isDown}`;
   const unknownText = `${listed(unknown.map(nameOf))} ${unknown.length === 1 ? "has" : "have"} not responded yet`;
-  const away = [...(down.length > 0 ? [downText] : []), ...(unknown.length > 0 ? [unknownText] : [])].join(", and ");
+  const lateText = `${listed(late.map(nameOf))} ${late.length === 1 ? "is" : "are"} not responding`;
+  const away = [down.length > 0 && downText, late.length > 0 && lateText, unknown.length > 0 && unknownText].filter(Boolean).join(", and ");
   return `${away}. ${up.length === 1 ? `Only ${nameOf(up[0]!)} is` : `The other ${inWords(up.length)} are`} up.`;
 }
 

@@ -41,3 +41,6 @@ export type AttentionCode = "no-exchange" | "etcd-group" | "other";
 
 /** A problem that needs an operator, and its fix. One that no program acts on is only its text. */
 export type Attention = string | { readonly code: AttentionCode; readonly text: string };
+
+/** The X-Requested-With of the node's own page. Its user has seen each refusal, so those need no operator's attention. */
+export const PAGE_REQUESTER = "concord-page";

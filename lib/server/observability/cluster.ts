@@ -31,7 +31,7 @@ export interface ClusterDeps {
 
 const DEADLINE_MS = 2_000;
 
-type StatusResult = { readonly status: object } | { readonly why: string };
+type StatusResult = { readonly status: object } | { readonly why: string; readonly isLate?: true };
 
 const STATES: Readonly<Record<Peer["status"], string>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
 
@@ -56,7 +56,9 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
   return async (withHistory) => {
     const peers = replica.membership.peers();
     let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<StatusResult>((resolve) => (timer = setTimeout(() => resolve({ why: "no answer in time" }), deadlineMs)));
+    const late = new Promise<StatusResult>(
+      (resolve) => (timer = setTimeout(() => resolve({ why: "no answer in time", isLate: true }), deadlineMs)),
+    );
     const [conflicts, ...results] = await Promise.all([
       Promise.race([deps.conflicts(), late.then(() => undefined)]),
       ...peers.map((member) => Promise.race([statusOf(member, withHistory), late])),

@@ -50,8 +50,11 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
     if (isReady) run(() => onSend(request));
   };
   const onKeyDown = (event: KeyboardEvent): void => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.repeat) send(event);
-    else if (event.key === "Escape" && onCancel !== undefined && mayDiscard()) onCancel();
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.repeat) {
+      event.preventDefault();
+      // As the button does, this makes the browser check the fields.
+      (event.currentTarget as HTMLFormElement).requestSubmit();
+    } else if (event.key === "Escape" && onCancel !== undefined && mayDiscard()) onCancel();
   };
   return (
     <form class="editor" onSubmit={send} onInput={markUnsaved} onKeyDown={onKeyDown}>
@@ -92,7 +95,7 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
           </button>
         )}
       </div>
-      {isReady && <Curl client={client} request={request} />}
+      {isReady && (seconds === "" || ttlSeconds !== undefined) && <Curl client={client} request={request} />}
     </form>
   );
 }

@@ -1,7 +1,7 @@
 /** The "Keys" view, for developers: the key list next to the selected key. A narrow screen shows only one of the two. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { ApiClient } from "../request.ts";
-import { hrefOf, useSettled, type Place } from "../hooks.tsx";
+import { hrefOf, useSettled, useStored, type Place } from "../hooks.tsx";
 import { ErrorMessage } from "../components.tsx";
 import { countsText, DatabaseSelect, useKeyCounts } from "./databases.tsx";
 import { KeyCard } from "./key-card.tsx";
@@ -24,7 +24,7 @@ export interface KeysViewProps {
 }
 
 export function KeysView({ client, hash, polledMs, place: { view, item, db = 0 } }: KeysViewProps) {
-  const [search, setSearch] = useState("");
+  const [search = "", setSearch] = useStored("search", "sessionStorage");
   const [onlySeveral, setOnlySeveral] = useState(view === "several");
   useEffect(() => (view === "several" ? setOnlySeveral(true) : undefined), [view]);
   const [type, setType] = useState<KeyType>();

@@ -2,11 +2,12 @@
 import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl, isSecondClick } from "../components.tsx";
-import { useAction } from "../hooks.tsx";
+import { useAction, useNow } from "../hooks.tsx";
 import { differencesIn, type Piece } from "./difference.ts";
 import { putOf, type KeyState, type Value } from "./key-state.ts";
 import { prettyIfJson } from "./json-format.ts";
 import { ValueView } from "./value-view.tsx";
+import { fineDurationText } from "../../core/durations.ts";
 import { clockTime } from "../../client/doctor/wording.ts";
 
 /** Longer values are not diffed, because it would take too long. */
@@ -22,6 +23,8 @@ export function SiblingsView({ client, held, onSend }: SiblingsViewProps) {
   const { siblings: values, contested, isPartial } = held;
   const [, run] = useAction();
   const hasSeveralTypes = values.some(({ keyType }) => keyType !== held.shown.keyType);
+  const nowMs = useNow();
+  const hasDeadlines = values.some(({ expiresAtMs }) => expiresAtMs !== undefined);
   const [hovered, setHovered] = useState(0);
   const isCompared = values.every(({ text }) => text !== undefined && text.length <= COMPARED_CHARS_MAX);
   const pieces = isCompared ? differencesIn(values.map(({ text = "" }) => prettyIfJson(text))) : undefined;
@@ -40,6 +43,11 @@ export function SiblingsView({ client, held, onSend }: SiblingsViewProps) {
           <li key={at} class={at === 0 ? "shown" : ""} onMouseEnter={() => setHovered(at)} onFocusIn={() => setHovered(at)}>
             <p>
               <strong>{value.node}</strong> {hasSeveralTypes && <span class="tag type">{value.keyType}</span>}{" "}
+              {hasDeadlines && (
+                <span class="tag">
+                  {value.expiresAtMs === undefined ? "never expires" : `${fineDurationText(value.expiresAtMs - nowMs)} left`}
+                </span>
+              )}{" "}
               <span class="soft">
                 {value.time !== undefined && clockTime(Date.parse(value.time))}
                 {at === 0 && " shown to readers"}

@@ -93,6 +93,15 @@ test("commands: help, spaces, errors and all value types", async (t) => {
   t.is(await reply("get bin"), "Value: 1 bytes of image/png, VectorClock: map[n:4]");
 });
 
+test("get mentions a conflict, with both a local and a remote node", async (t) => {
+  const node = await startTestNode(t);
+  for (const text of ["1", "2"]) await node.kv.write([{ key: "k", value: Buffer.from(text), beside: true }]);
+  await withClient({ node: node.url, "token-file": undefined, "tls-ca": undefined }, async (client, connection) => {
+    for (const backend of [localBackend(node), remoteBackend(client, "n", connection)])
+      t.regex((await execute(backend, "get k")).text, /^Value: 2, .*\nConflict: the key has 2 values; concord why/);
+  });
+});
+
 test("Redis commands work with both a local and a remote node", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   await withClient({ node: node.url, "token-file": await secretFile(t, WRITE_TOKEN), "tls-ca": undefined }, async (client, connection) => {

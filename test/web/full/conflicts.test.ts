@@ -134,3 +134,17 @@ test.serial("a conflict in a large hash is named, and resolved without its other
   await page.getByText("This key does not exist").waitFor();
   t.deepEqual([await conflicts(), await redis("HLEN long"), faults], [[], ":1501", []]);
 });
+
+test.serial("each value of a conflict shows its own deadline", async (t) => {
+  const { page, faults, redis } = await afterSplit(t, [], [["SET k brief EX 9000"], ["SET k lasting"]]);
+  await keyRow(page, "k").click();
+  await page.locator(".siblings li", { hasText: "lasting" }).getByText("never expires").waitFor();
+  await page
+    .locator(".siblings li", { hasText: "brief" })
+    .getByText(/^2 h.* left$/)
+    .waitFor();
+  await keepButton(page, "brief").click();
+  await resolved(page);
+  t.regex(await redis("TTL k"), /^:(?:9000|8\d{3})$/);
+  t.deepEqual(faults, []);
+});

@@ -336,3 +336,49 @@ test.serial("settings and the search stay with another node, and the forms say w
   t.is(await editor(page).inputValue(), "");
   t.deepEqual(faults, []);
 });
+
+test.serial("Ctrl+Enter checks a TTL as the button does, and a refusal of the page needs no operator", async (t) => {
+  const { page, faults, redis, holds } = await openKeys(t, ["SET k old EX 9000"], "#keys/k");
+  const saved: string[] = [];
+  page.on("request", (request) => request.method() === "PUT" && saved.push(new URL(request.url()).searchParams.get("ttl") ?? "none"));
+  await button(page, "Edit").click();
+  await editor(page).fill("new");
+  for (const seconds of ["0", "-5", "99999999999"]) {
+    await page.getByLabel("Expires after").fill(seconds);
+    await editor(page).press("Control+Enter");
+  }
+  await alert(page, "at most a hundred years");
+  t.deepEqual([saved, await redis("GET k")], [["99999999999"], "$old"]);
+  await page.getByLabel("Expires after").fill("");
+  await editor(page).press("Control+Enter");
+  await holds("TTL k", ":-1");
+  await page.locator(".editor").waitFor({ state: "detached" });
+  await page.getByRole("link", { name: "Run" }).click();
+  await page.getByRole("region", { name: "Needs attention" }).getByText("No problems found.").waitFor();
+  t.deepEqual(faults, []);
+});
+
+test.serial("the page says that an element may be stored when its reply is lost", async (t) => {
+  const { page, redis } = await openKeys(t, ["RPUSH l a"], "#keys/l");
+  await button(page, "New element").click();
+  await page.route(/collections\/l/, async (route) => {
+    if (route.request().method() === "GET") return route.continue();
+    await route.fetch();
+    await route.abort("connectionreset");
+  });
+  await submit(page, ["b"]);
+  await alert(page, "The change may be stored");
+  t.is(await redis("LLEN l"), ":2");
+});
+
+test.serial("a reload keeps the node, the theme and the search", async (t) => {
+  const { page, faults } = await openStage(t, 2);
+  await page.getByRole("link", { name: "Keys" }).click();
+  await page.getByRole("combobox", { name: "Node", exact: true }).selectOption("node2");
+  await page.getByLabel("Search the keys").fill("user");
+  await button(page, "Dark").click();
+  await page.reload();
+  await until("node2 has answered", async () => (await page.title()).startsWith("node2"));
+  await page.locator("html.dark").waitFor();
+  t.deepEqual([await page.getByLabel("Search the keys").inputValue(), faults], ["user", []]);
+});

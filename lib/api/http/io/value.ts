@@ -85,5 +85,8 @@ export function millisecondsOf(ttl: unknown): number {
   const seconds = typeof ttl === "number" || (typeof ttl === "string" && /^\d\d*(?:\.\d\d*)?$/.test(ttl)) ? Number(ttl) : NaN;
   if (seconds > 0 && seconds < SECONDS_MAX) return seconds * 1000;
   const shown = (JSON.stringify(ttl) ?? "").slice(0, 60);
-  throw new HttpError(400, `"ttl" is ${shown}; it must be the number of seconds until the value expires, such as 60 or 0.5`);
+  throw new HttpError(
+    400,
+    `"ttl" is ${shown}; it must be the number of seconds until the value expires, such as 60 or 0.5, and at most a hundred years`,
+  );
 }

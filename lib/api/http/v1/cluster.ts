@@ -17,6 +17,7 @@ const node = v.object({
     v.pipe(v.record(v.string(), v.unknown()), v.description("Its response to GET /status; absent if the request failed.")),
   ),
   why: v.optional(v.pipe(v.string(), v.description("Why there is no status."))),
+  isLate: v.optional(v.pipe(v.literal(true), v.description("It has not sent its status within the two seconds."))),
 });
 
 const conflicts = v.pipe(
