@@ -59,6 +59,8 @@ function readEnvFile(path: string, flags: readonly string[]): Record<string, str
       throw refuse(`has a # in the value of ${name}; put the value in quotes, or a space before a comment`);
     if (isOwn(name) && /^\s*["'`]/.test(unquoted) && /^["'`]/.test(variables[name]!))
       throw refuse(`has a quote that does not enclose the value of ${name}; close it at the end of the value`);
+    // CONCORD_MERGE==max is a rule for the empty prefix.
+    if (isOwn(name) && /^=[^,]*=/.test(unquoted)) throw refuse("has == after its name; write one, or put the value in quotes");
     if (name.startsWith("CONCORD_") && seen.has(name))
       throw refuse(`repeats ${name}; keep one line, and separate the items of a list with commas`);
     seen.add(name);

@@ -34,3 +34,8 @@ export const INTERNAL = new CommandError("ERR internal error; see the node's log
 
 /** A constant, because building its stack is a fifth of what a closed connection costs. */
 export const GONE = new DOMException("the client has gone", "AbortError");
+
+export const NO_DATABASE = new CommandError(
+  "ERR no database is selected, because the last SELECT failed: send SELECT with a number from 0 to 15",
+  "database",
+);

@@ -31,7 +31,8 @@ export class ChangeTrackers {
       addPrefix: (prefix) => this.#addPrefix(tracked, keyToBytes(prefix)),
       hasChanged: () => tracked.hasChanged,
       isChanging: (key) => this.#inFlight?.changedKeys.has(keyToBytes(key)) === true,
-      isPrefixChanging: () => tracked.prefixes.some((prefix) => this.#inFlight?.changesUnder(prefix) || this.#openBatch().changesUnder(prefix)),
+      isPrefixChanging: () =>
+        tracked.prefixes.some((prefix) => this.#inFlight?.changesUnder(prefix) || this.#openBatch().changesUnder(prefix)),
       stop: () => this.#remove(tracked),
     };
   }

@@ -57,8 +57,7 @@ export function nodeBackend(kv: LocalKv, options: DraftOptions, reserve: Reserve
   const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
   return {
     ...localBackend(keys, options),
-    commit: (draft, reads) =>
-      commitTo({ write: (operations) => kv.apply(operations, { precondition: reads?.areListingsCurrent }) }, draft),
+    commit: (draft, reads) => commitTo({ write: (operations) => kv.apply(operations, { precondition: reads?.areListingsCurrent }) }, draft),
     reserve,
     hasSpace: kv.hasSpace,
     mayHideExpired: kv.mayHideExpired,

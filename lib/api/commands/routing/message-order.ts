@@ -30,16 +30,21 @@ const WAIT_MS_MAX = 2_000;
 export class MessageOrder {
   /** Where the connection's latest messages were published, unless they are known to be delivered. */
   #last: Source | undefined;
+  readonly #pauseUntil: (delivered: Promise<void>) => void;
 
-  /** Call before a command that publishes at `next`. If it returns a promise, wait for that, and call again. */
-  turnOf(store: CommandContext, next: Source): Promise<unknown> | undefined {
-    const last = this.#last;
-    this.#last = this.mustWait(next) ? undefined : next;
-    return this.#last === undefined ? deliveredBy(last!, store) : undefined;
+  constructor(pauseUntil: (delivered: Promise<void>) => void) {
+    this.#pauseUntil = pauseUntil;
   }
 
-  mustWait(next: Source): boolean {
-    return this.#last !== undefined && this.#last !== next;
+  /** `next`: where the command would publish. `isIdle`: no earlier command is running. Ask again after those, or after the pause. */
+  mayStart(store: CommandContext, next: Source | undefined, isIdle: boolean): boolean {
+    if (next === undefined) return true;
+    this.#last ??= next;
+    if (this.#last === next) return true;
+    if (!isIdle) return false;
+    this.#pauseUntil(deliveredBy(this.#last, store));
+    this.#last = undefined;
+    return false;
   }
 }
 

@@ -17,7 +17,10 @@ import { AWAIT_MESSAGES } from "./message-order.ts";
 import { errorReplyOf, runInOrder, type Piped } from "./in-order.ts";
 
 const BETWEEN_NODES = new Map(
-  [AWAIT_MESSAGES, WAIT_AT_HOLDER, WATCH_AT_HOLDER, RESTORE_DEADLINE, READ_MEMBERS, CHANGE_MEMBERS].map((command) => [command.name, command]),
+  [AWAIT_MESSAGES, WAIT_AT_HOLDER, WATCH_AT_HOLDER, RESTORE_DEADLINE, READ_MEMBERS, CHANGE_MEMBERS].map((command) => [
+    command.name,
+    command,
+  ]),
 );
 BETWEEN_NODES.set(NAME_OF_MEMBER_EDITS, CHANGE_MEMBERS);
 
