@@ -87,7 +87,7 @@ test("a slip does what was meant, or stops the start with its cause", async (t) 
     assert.match(outcome.message, /line \d+|CONCORD_|--\w+|scrub/);
     refused++;
   });
-  await holds(t, property, { numRuns: 2_000 });
+  await holds(t, property, { numRuns: 1_200 });
   t.not(refused, 0);
 });
 

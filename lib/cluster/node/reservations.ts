@@ -6,7 +6,7 @@ import { keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import { ownerOf } from "../../core/data/reserved-keys.ts";
 import type { Exempt, Reserve } from "../../core/interface/reserve.ts";
 import { KeyQueue } from "../../core/key-queue.ts";
-import type { Unswept } from "../expiry/unswept.ts";
+import type { Replica } from "../replica/replica.ts";
 
 /** How long the reservation of a short transaction can delay others. Well below the time after which a peer gives up on a push. */
 export const RESERVATION_MS_MAX = 1_000;
@@ -15,7 +15,7 @@ export interface ReservationsDeps {
   /** Resolves when all inputs accepted so far are durable. */
   readonly flush: () => Promise<unknown>;
   readonly later: ((afterMs: number, task: () => void) => void) | undefined;
-  readonly unswept: Unswept;
+  readonly unswept: Replica["unswept"];
 }
 
 export class Reservations {
