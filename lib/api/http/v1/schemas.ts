@@ -15,7 +15,7 @@ const TAGS = /^(?:\s*\*\s*|[\s,]*(?:W\/)?"[\x21\x23-\x7e\x80-\xff]*"(?:\s*,[\s,]
 
 export const ttl = v.pipe(
   v.string(),
-  v.regex(SECONDS, "a number of seconds, such as 30 or 0.5"),
+  v.regex(SECONDS, "a number of seconds for at most a hundred years, such as 30 or 0.5"),
   v.check((text) => Number(text) > 0, "more than 0 seconds"),
   v.description("Seconds until the value expires, in cluster time. Fractions are allowed."),
   v.transform(millisecondsOf),
@@ -24,7 +24,10 @@ export const ttl = v.pipe(
 const ttlOr = <const Word extends string>(word: Word, description: string) =>
   v.pipe(
     v.string(),
-    v.regex(new RegExp(`^(?:${word}|${SECONDS.source.slice(1, -1)})$`), `a number of seconds, such as 30 or 0.5, or "${word}"`),
+    v.regex(
+      new RegExp(`^(?:${word}|${SECONDS.source.slice(1, -1)})$`),
+      `a number of seconds for at most a hundred years, such as 30 or 0.5, or "${word}"`,
+    ),
     v.check((text) => text === word || Number(text) > 0, "more than 0 seconds"),
     v.description(description),
     v.transform((text) => (text === word ? word : millisecondsOf(text))),
