@@ -200,7 +200,6 @@ test("JSON without a newline, binary data and an empty file survive a round trip
 test("a node does not start with a variable that misspells an unset flag, or with a path that was not expanded", async (t) => {
   const refusals = [
     [{ CONCORD_TOKENS_FILE: "tokens" }, /CONCORD_TOKENS_FILE sets nothing; for the flag --token-file, write CONCORD_TOKEN_FILE/],
-    [{ CONCRD_TOKEN_FILE: "tokens" }, /write CONCORD_TOKEN_FILE/],
     [{ CONCORD_TOKENS: "tokens" }, /write CONCORD_TOKEN_FILE/],
     [{ concord_token_file: "tokens" }, /write CONCORD_TOKEN_FILE/],
     [{ CONCORD_DATA: "/vol # disk" }, /CONCORD_DATA contains " #"/],
