@@ -11,9 +11,12 @@ const MISSES_FACTOR = 32;
 /** One draw takes as long as reading this many members. */
 export const DRAW_ITEMS = 16;
 
-/** Undefined if the draws do not get on. Distinct members should be at most half of all. */
+/** Undefined if the draws would not get on. Distinct members should be at most half of all. */
 export function* drawByRank(source: MemberSource, count: number, mayRepeat: boolean, random: () => number): Steps<Held[] | undefined> {
   const candidates = yield* source.candidates();
+  // Among many hidden rows, reading all members is quicker than the misses.
+  const hiddenPerMember = candidates.count / source.count - 1;
+  if (DRAW_ITEMS * count * hiddenPerMember > source.count) return undefined;
   const drawn = new Map<string | number, Held>();
   for (let misses = 0, draws = 0; drawn.size < count;) {
     if (candidates.count === 0 || misses > (MISSES_FACTOR * candidates.count) / source.count) return undefined;

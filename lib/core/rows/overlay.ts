@@ -56,7 +56,7 @@ export class Overlay implements StorageReader {
   }
 
   range(from: StorageKey, to: StorageKey, limit: number): StoragePage {
-    const changed = this.#changedWithin(from, to);
+    const changed = this.changedWithin(from, to);
     if (changed.length === 0) return this.#below.range(from, to, limit);
     const rows: { key: StorageKey; value: Uint8Array }[] = [];
     // Read one extra row to learn whether more follow. Deletions may hide stored rows, so repeat until the page is full.
@@ -97,7 +97,8 @@ export class Overlay implements StorageReader {
     return this.#writing.size === 0 ? undefined : this.#writing.get(key);
   }
 
-  #changedWithin(from: StorageKey, to: StorageKey): StorageKey[] {
+  /** The rows whose changes are not durable yet, in order. */
+  changedWithin(from: StorageKey, to: StorageKey): StorageKey[] {
     if (this.#pending.size === 0 && this.#writing.size === 0) return [];
     if (this.#runs === undefined) this.#added = [...new Set([...this.#pending.keys(), ...this.#writing.keys()])];
     const runs = (this.#runs ??= []);

@@ -39,8 +39,19 @@ export function writeCapacityError(kept: Siblings, value: Uint8Array, alongside:
   return bytes > ENTRY_BYTES_MAX ? `the key's values would take ${bytes} bytes; the limit is ${ENTRY_BYTES_MAX}` : undefined;
 }
 
+export function bytesIn(siblings: Siblings): number {
+  return siblings.reduce((sum, { value }) => sum + value.length, 0);
+}
+
 export function fitsEntry(siblings: Siblings): boolean {
-  return siblings.length <= SIBLINGS_MAX && siblings.reduce((sum, { value }) => sum + value.length, 0) <= MERGED_BYTES_MAX;
+  return siblings.length <= SIBLINGS_MAX && bytesIn(siblings) <= MERGED_BYTES_MAX;
+}
+
+/** Throws `too-large` if peers would refuse the entry. Writes are planned within lower limits, so this only catches a faulty plan. */
+export function checkRoomBeside(kept: Siblings, value: Uint8Array): void {
+  const bytes = bytesIn(kept) + value.length;
+  if (bytes > MERGED_BYTES_MAX)
+    throw new ConcordError("too-large", `the key's values would take ${bytes} bytes; delete it, or set it anew`, { limit: "value-size" });
 }
 
 /** Throws `overloaded` if the siblings do not fit into one entry. */

@@ -13,6 +13,7 @@ import { valueAt } from "../../core/rows/walk.ts";
 import { migratedOf, setMigrated } from "../folder.ts";
 import type { CompactableStorage } from "../lmdb/compaction.ts";
 import { splitContexts } from "./context-chunks.ts";
+import { moveExpiryRows } from "./derived-deadlines.ts";
 import { dropEndedValues } from "./ended-values.ts";
 import { groupIndex } from "./index-blocks.ts";
 import { countRemoved } from "./removed-count.ts";
@@ -32,6 +33,7 @@ const MIGRATIONS: readonly Migration[] = [
   { rows: dropRestoreMark },
   { rows: countRemoved },
   { rows: dropEndedValues },
+  { rows: moveExpiryRows },
 ];
 
 /** `onRewrite` is called before a conversion that takes as long as a compaction. Rejects with ConcordError. */
