@@ -234,7 +234,7 @@ function flushCommand(name: "FLUSHDB" | "FLUSHALL", what: string): Command {
 }
 
 async function deleteAll({ keyspace, client, onUnnamedWrite }: CommandContext, prefix: string, bulk: BulkWrite): Promise<void> {
-  for (const nextPage = keyspace.pager({ prefix, ...PAGE }); ;) {
+  for (const nextPage = keyspace.pager({ prefix, ...PAGE, includesHidden: true }); ;) {
     const { entries, cursor } = await nextPage();
     const deletes = entries.map(({ key }) => ({ kind: "delete", key }) as const);
     for (const { key } of deletes) onUnnamedWrite?.(key);

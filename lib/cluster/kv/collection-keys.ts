@@ -6,7 +6,7 @@
  * - `withCollections` adds a row for each collection, because a collection may have no ENTRY row of its own;
  * - `withoutReserved` skips the reserved keys, among them the members of collections and the keys of other databases.
  */
-import { CONTESTED, LISTED, MIXED } from "../../core/collections/rows.ts";
+import { CONTESTED, LISTED, MIXED, SUMMARY } from "../../core/collections/rows.ts";
 import { BINARY_KEY_BYTES } from "../../core/data/binary-keys.ts";
 import { ENTRY, keyToBytes, prefixEnd, SEVERAL } from "../../core/data/layout.ts";
 import { AFTER_BINARY_KEYS, OTHER_DATABASES, RESERVED } from "../../core/data/reserved-keys.ts";
@@ -44,6 +44,11 @@ export function isCoveredBy(prefix: string, key: string): boolean {
 export function clientKeys(storage: RangeReader, prefix: string | undefined, hasCollections: boolean): RangeReader {
   const keys = hasCollections ? withCollections(storage) : storage;
   return prefix?.startsWith(OTHER_DATABASES) === true ? keys : withoutReserved(keys);
+}
+
+/** The same, with each key of which any member is stored. One that also has an entry of its own comes twice. */
+export function storedClientKeys(storage: RangeReader, prefix: string | undefined): RangeReader {
+  return clientKeys(new MergedReader([storage, renamed(storage, SUMMARY, ENTRY)]), prefix, false);
 }
 
 /** The same keys in parts that are not merged, so that a count can stop at a rank. */

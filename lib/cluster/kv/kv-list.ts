@@ -21,6 +21,9 @@ import {
 import { ConcordError } from "../../core/errors.ts";
 import type { RangeReader } from "../../core/partitions/merged-reader.ts";
 import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
+import type { Siblings } from "../../core/data/entry.ts";
+import { isZero } from "../../core/data/lives.ts";
+import { NEVER, UNSTORED } from "../../core/transactions/drafted-key.ts";
 import { readPastDamage } from "../../core/rows/walk.ts";
 import { show, type ShowOptions } from "./kv-view.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -34,6 +37,12 @@ const WAITING_MAX = 100;
 
 /** Rows in the first step. This many fit in memory even with the largest values. */
 const FIRST_ROWS = 16;
+
+/** A page passes this many expired keys before it ends short. That takes about 50 ms, and finds 20 sessions among 1,000 times as many. */
+const HIDDEN_MAX = { rows: 40_000, bytes: 32 * 1024 * 1024, rowsPerStep: 256 };
+
+/** What a list for a deletion shows for each key. */
+const PLACEHOLDER: KvValue = { ...UNSTORED, ...NEVER, contentType: "", value: new Uint8Array(), rule: "latest", tag: "" };
 
 export function listKeys(storage: RangeReader, showOptions: ShowOptions, options: KvRangeOptions): KvListing {
   const { bytesMax = Infinity, separator } = options;
@@ -50,31 +59,44 @@ export function listKeys(storage: RangeReader, showOptions: ShowOptions, options
   };
   /** The last folder in the page. The rest of its keys is skipped. */
   let lastFolder: EntryKey | undefined;
+  const hidden = { rows: 0, bytes: 0 };
+  const valueOf = (key: EntryKey, siblings: Siblings): KvValue | undefined => {
+    if (options.includesHidden !== true) return show(showOptions, key, siblings);
+    const isDeleted = siblings.length > 0 && siblings.every(isZero);
+    return isDeleted || entries.at(-1)?.key === keyFromBytes(key) ? undefined : PLACEHOLDER;
+  };
   for (;;) {
-    const { rows, more } = read(storage, range, Math.max(1, Math.min(step, rowsLeft)), options);
+    const limit = Math.max(1, Math.min(step, rowsLeft)) + Math.min(hidden.rows, HIDDEN_MAX.rowsPerStep);
+    const { rows, more } = read(storage, range, limit, options);
     let lastKey: EntryKey = "";
     for (let i = 0; i < rows.length; i++) {
       const row = rows[i]!;
       const key = row.key.slice(ENTRY.length);
       lastKey = key;
       if (lastFolder !== undefined && key.startsWith(lastFolder)) continue;
-      const value = show(showOptions, key, decodeSiblings(row.value));
+      const value = valueOf(key, decodeSiblings(row.value));
       lastFolder = value === undefined ? undefined : folderOf(key);
       if (lastFolder !== undefined) folders?.push(keyFromBytes(lastFolder));
       else if (value !== undefined) entries.push({ key: keyFromBytes(key), value });
-      rowsLeft--;
-      bytesLeft -= key.length + (lastFolder === undefined ? (value?.approximateBytes ?? row.value.length) : 0);
+      if (value === undefined) {
+        hidden.rows++;
+        hidden.bytes += row.value.length;
+      } else {
+        rowsLeft--;
+        bytesLeft -= key.length + (lastFolder === undefined ? (value.approximateBytes ?? row.value.length) : 0);
+      }
+      const isFull = rowsLeft <= 0 || bytesLeft <= 0 || hidden.rows >= HIDDEN_MAX.rows || hidden.bytes >= HIDDEN_MAX.bytes;
       const isLast = !more && i === rows.length - 1;
       // A cursor equal to a folder's name means that the folder has been listed.
       const isUnlistedFolder = value === undefined && folderOf(key) === key;
-      if ((rowsLeft <= 0 || bytesLeft <= 0) && !isLast && !isUnlistedFolder) return end(lastFolder ?? key);
+      if (isFull && !isLast && !isUnlistedFolder) return end(lastFolder ?? key);
     }
     if (!more) return end(undefined);
     const isInside = lastFolder !== undefined && lastKey.startsWith(lastFolder);
     range = rangeAfter(range, ENTRY, isInside ? lastFolder! : lastKey, isInside, options);
     if (separator !== undefined) step = isInside ? FIRST_ROWS : step * 2;
     // Estimate the number of rows that fill the rest of the page.
-    else step = Math.max(1, Math.min(rowsLeft, Math.ceil((step * bytesLeft) / Math.max(1, bytesMax - bytesLeft))));
+    else step = Math.max(1, Math.min(rowsLeft, Math.ceil((step * bytesLeft) / Math.max(1, bytesMax - bytesLeft + hidden.bytes))));
   }
 }
 

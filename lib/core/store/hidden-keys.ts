@@ -1,36 +1,52 @@
 /**
- * The keys whose values have all expired, and are still stored. Their removal waits for a proof, so the counts must leave them out.
+ * The keys whose values or members have all expired, and are still stored. Their removal waits for a proof, so the counts must leave them out.
  *
  * The set describes the durable rows, as the counts do. It is bounded, and further keys count until they are removed.
  */
-import { siblingsIn } from "../data/codec.ts";
+import { SCORE_BYTES, scoreChars } from "../collections/ids.ts";
+import { DUE, LISTED, type Summary } from "../collections/rows.ts";
+import { pendingState } from "../collections/writer.ts";
 import { isExpired, type Siblings } from "../data/entry.ts";
-import { ENTRY, entryAt, EXPIRY, expiryAfter, keyOfRow, type EntryKey } from "../data/layout.ts";
+import { ENTRY, EXPIRY, expiryAfter, keyOfRow, type EntryKey } from "../data/layout.ts";
 import { isMemberKey, ownerOf } from "../data/reserved-keys.ts";
-import type { StorageKey, StorageReader } from "../ports.ts";
-import { readPastDamage, valueAt } from "../rows/walk.ts";
+import type { StorageKey } from "../ports.ts";
+import { DamagedRecordError } from "../rows/damaged.ts";
+import { readPastDamage, type Row } from "../rows/walk.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
+import type { Store } from "./store.ts";
 
 /** About 25 MB. */
 export const HIDDEN_KEYS_MAX = 250_000;
 
 const PAGE_ROWS = 256;
 
+/** An index of deadlines: where its rows after a time begin, and which key a row is about. */
+interface DeadlineIndex {
+  readonly start: StorageKey;
+  readonly after: (ms: number) => StorageKey;
+  readonly keyOf: (row: Row) => EntryKey;
+}
+
+const INDEXES: readonly DeadlineIndex[] = [
+  { start: EXPIRY, after: expiryAfter, keyOf: ({ value }) => ownerOf(keyOfRow(value)) },
+  { start: DUE, after: (ms) => DUE + scoreChars(ms + 1), keyOf: ({ key }) => key.slice(DUE.length + SCORE_BYTES) },
+];
+
 export class HiddenKeys {
-  readonly #reader: StorageReader;
-  readonly #hasMembers: (key: EntryKey) => boolean;
+  readonly #store: Store;
   readonly #max: number;
   readonly #keys = new Set<EntryKey>();
   /** Whether keys are hidden after the pending batch, and after the one in flight. */
   #pending = new Map<EntryKey, boolean>();
   #written = new Map<EntryKey, boolean>();
+  /** Collections that may have become hidden or visible in the pending batch. A batch changes one many times, so they are examined last. */
+  readonly #unexamined = new Set<EntryKey>();
   #nowMs = 0;
-  /** The first unread row of the expiry index, by the delay with which rows lie in it. */
-  readonly #cursors = new Map<number, StorageKey>();
+  /** The first unread row, by the index and the delay with which rows lie in it. */
+  readonly #cursors = new Map<string, StorageKey>();
 
-  constructor(reader: StorageReader, hasMembers: (key: EntryKey) => boolean, max: number) {
-    this.#reader = reader;
-    this.#hasMembers = hasMembers;
+  constructor(store: Store, max: number) {
+    this.#store = store;
     this.#max = max;
   }
 
@@ -51,31 +67,59 @@ export class HiddenKeys {
     // A later time had hidden keys that show again.
     if (nowMs < this.#nowMs - 1_000) this.clear();
     this.#nowMs = Math.max(nowMs, this.#nowMs);
-    return [0, SWEEP_FOREIGN_AFTER_MS].map((delayMs) => this.#readPage(delayMs)).includes(true);
+    return INDEXES.flatMap((index) => [0, SWEEP_FOREIGN_AFTER_MS].map((delayMs) => this.#readPage(index, delayMs))).includes(true);
   }
 
-  #readPage(delayMs: number): boolean {
-    const end = expiryAfter(this.#nowMs + delayMs);
-    const { rows, next } = readPastDamage(this.#reader, this.#cursors.get(delayMs) ?? EXPIRY, end, PAGE_ROWS);
-    this.#cursors.set(delayMs, next ?? end);
-    for (const key of rows.map(({ value }) => keyOfRow(value))) {
-      const record = isMemberKey(key) || this.#keys.size >= this.#max ? undefined : valueAt(this.#reader, entryAt(key));
-      if (record !== "damaged" && this.#isHidden(key, siblingsIn(record))) this.#keys.add(key);
-    }
+  #readPage({ start, after, keyOf }: DeadlineIndex, delayMs: number): boolean {
+    const { reader, collections } = this.#store;
+    if (start === DUE && !collections.isUsed) return false;
+    const end = after(this.#nowMs + delayMs);
+    const { rows, next } = readPastDamage(reader, this.#cursors.get(start + delayMs) ?? start, end, PAGE_ROWS);
+    this.#cursors.set(start + delayMs, next ?? end);
+    for (const key of new Set(rows.map(keyOf))) if (this.#keys.size < this.#max && this.#isHidden(key)) this.#keys.add(key);
     return next !== undefined;
   }
 
-  #isHidden(key: EntryKey, siblings: Siblings): boolean {
-    return siblings.length > 0 && siblings.every((sibling) => isExpired(sibling, this.#nowMs)) && !this.#hasMembers(key);
+  /** Damage is left to the scrub. */
+  #isHidden(key: EntryKey): boolean {
+    const store = this.#store;
+    try {
+      if (!store.collections.has(key)) return this.#haveAllExpired(store.read(key));
+      const state = pendingState(store, key, this.#nowMs);
+      const isCounted = state.own.length > 0 || store.reader.get(LISTED + key) !== undefined;
+      return isCounted && !state.exists;
+    } catch (error) {
+      if (error instanceof DamagedRecordError) return false;
+      throw error;
+    }
   }
 
-  onChange(entryKey: EntryKey, after: Siblings): void {
-    const key = ownerOf(entryKey);
-    const isHidden = key === entryKey && this.#isHidden(key, after);
-    if (isHidden || this.#keys.has(key) || this.#pending.has(key) || this.#written.has(key)) this.#pending.set(key, isHidden);
+  #haveAllExpired(siblings: Siblings): boolean {
+    return siblings.length > 0 && siblings.every((sibling) => isExpired(sibling, this.#nowMs));
+  }
+
+  #isTracked(key: EntryKey): boolean {
+    return this.#keys.has(key) || this.#pending.has(key) || this.#written.has(key);
+  }
+
+  onChange(key: EntryKey, after: Siblings): void {
+    if (isMemberKey(key)) return;
+    const isHidden = this.#haveAllExpired(after);
+    if (!isHidden && !this.#isTracked(key)) return;
+    if (this.#store.collections.has(key)) this.#unexamined.add(key);
+    else this.#pending.set(key, isHidden);
+  }
+
+  /** Call this when a collection's summary has changed. */
+  onSummary(key: EntryKey, summary: Summary): void {
+    const { expiresAtMs = 0 } = summary.deadline ?? {};
+    const mayBeHidden = summary.expiring > 0 || (expiresAtMs !== 0 && expiresAtMs <= this.#nowMs);
+    if (mayBeHidden || this.#isTracked(key)) this.#unexamined.add(key);
   }
 
   onWritten(): void {
+    for (const key of this.#unexamined) this.#pending.set(key, this.#isHidden(key));
+    this.#unexamined.clear();
     this.#written = this.#pending;
     this.#pending = new Map();
   }

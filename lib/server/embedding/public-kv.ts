@@ -36,7 +36,7 @@ const operations = v.array(operation);
 
 const OF_OPERATION = Object.keys(entries);
 /** A router's source may pass its options on to a node, so these include `omitsVersions`, and those of a count `rank`. */
-const OF_PAGE = ["prefix", "after", "limit", "bytesMax", "omitsMembers", "omitsLargeCollections", "omitsVersions"];
+const OF_PAGE = ["prefix", "after", "limit", "bytesMax", "omitsMembers", "omitsLargeCollections", "omitsVersions", "includesHidden"];
 const OF_LIST = [...OF_PAGE, "start", "end", "reverse", "separator", "revision"];
 
 /** Throws `invalid`. */

@@ -11,7 +11,7 @@ const operation = operationSchema(v.instance(Uint8Array));
 const scope = v.object({ partitions: v.array(whole), total: whole });
 
 const range = v.object({
-  ...{ prefix: text, after: text, start: text, end: text, limit: v.number(), bytesMax: number, reverse: flag },
+  ...{ prefix: text, after: text, start: text, end: text, limit: v.number(), bytesMax: number, reverse: flag, includesHidden: flag },
   separator: v.optional(v.union([v.string(), v.array(v.string())])),
 });
 

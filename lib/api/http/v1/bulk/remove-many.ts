@@ -70,6 +70,7 @@ export function createRemoveMany({ keyspace, commands, stopping }: OperationDeps
         limit: STEP_KEYS,
         bytesMax: PAGE_BYTES,
         omitsMembers: true,
+        includesHidden: true,
         ...(after === undefined ? {} : { after }),
       });
       const deletion = { client: c.env.client, kind: "prefix", scope: query.prefix, database: query.db } as const;
