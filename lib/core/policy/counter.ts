@@ -63,8 +63,16 @@ export function joinCounters(counters: readonly Counter[]): Counter {
   const shares = joinShares(counters.map((counter) => counter.shares));
   // A base that was set has subtracted the shares that it saw, so a concurrent deletion must not cancel them again.
   const set = counters.filter((one) => isSet(one) && compareBases(one.base!, latest!) === 0);
-  const isSubtracted = ({ name }: Share): boolean => set.some((one) => one.shares.some((share) => share.name + CANCELLED === name));
-  const cancelled = joinShares(counters.map((one) => one.cancelled.filter((share) => set.includes(one) || !isSubtracted(share))));
+  const [subtracted, carried] = [joinShares(set.map((one) => one.shares)), joinShares(set.map((one) => one.cancelled))];
+  const beyondSet = (cancelling: Share): Share | [] => {
+    const seen = named(subtracted, cancelling.name.slice(0, -CANCELLED.length));
+    if (seen === undefined) return cancelling;
+    if (seen.counter >= cancelling.counter) return [];
+    // The deletion has seen a later version of the share, and cancels only what was added since.
+    const sum = [seen.sum, named(carried, cancelling.name)?.sum ?? ZERO].reduce(addDecimals, cancelling.sum);
+    return shareOf(cancelling.name, cancelling.counter, sum);
+  };
+  const cancelled = joinShares(counters.map((one) => (set.includes(one) ? one.cancelled : one.cancelled.flatMap(beyondSet))));
   return {
     shares,
     cancelled,
@@ -84,7 +92,11 @@ function joinShares(lists: readonly Shares[]): Shares {
   for (const shares of lists) {
     for (const share of shares) if (share.counter > (joined.get(share.name)?.counter ?? 0)) joined.set(share.name, share);
   }
-  return [...joined.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  return [...joined.values()].sort(byName);
+}
+
+function byName(a: Share, b: Share): number {
+  return a.name < b.name ? -1 : 1;
 }
 
 /** The index of the first share whose name is not less than this one. */
@@ -96,6 +108,11 @@ function placeOf(shares: Shares, name: string): number {
     else high = middle;
   }
   return low;
+}
+
+function named(shares: Shares, name: string): Share | undefined {
+  const found = shares[placeOf(shares, name)];
+  return found?.name === name ? found : undefined;
 }
 
 /** Replaces the share of that name, if there is one. */
@@ -141,7 +158,7 @@ export function zeroOf(counters: readonly Counter[]): Counter {
 
 /** A number that was set concurrently with the deletion outlives it whole. */
 export function withZero(counter: Counter, zero: Counter): Counter {
-  const isSeen = ({ name, counter: at }: Share): boolean => zero.origins.some((origin) => origin.name === name && origin.counter >= at);
+  const isSeen = ({ name, counter: at }: Share): boolean => (named(zero.origins, name)?.counter ?? 0) >= at;
   return counter.origins.every(isSeen) ? joinCounters([counter, zero]) : counter;
 }
 
@@ -205,7 +222,9 @@ export function encodeCounter({ shares, cancelled, base, origins }: Counter): st
     const order = { units: base.order, places: 0 };
     others.push(shareOf(ORDER, base.generation, order), shareOf(BALANCE, base.generation, subtract(rest, order)));
   }
-  const texts = others.reduce(withShare, shares).map(({ text }) => text);
+  // All are sorted runs, which the sort only merges.
+  const all = others.length === 0 ? shares : [...shares, ...others].sort(byName);
+  const texts = all.map(({ text }) => text);
   return START + texts.join(",") + END;
 }
 

@@ -1,10 +1,12 @@
 /** The writes that add a term to a key (lib/core/data/lives.ts). */
+import { unwrap } from "../collections/entries.ts";
 import { compareDots, includesDot, sameDot, type Dot } from "../data/dot.ts";
 import { dotsOf, hasEnded, type Sibling, type Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
-import { groupsIn, isCounter, isTerm, isZero, mergingOf, statedMsOf, termFor, withoutTerms } from "../data/lives.ts";
+import { groupsIn, holdsShares, isTerm, isZero, mergingOf, statedMsOf, termFor, withoutTerms } from "../data/lives.ts";
 import { plainNumberIn, zeroAfter } from "../policy/stored.ts";
 import { hasDiskSpace } from "../rows/disk-space.ts";
+import { canReadZeroOf } from "../wire/release-14.ts";
 import type { Change, LocalWrite } from "./change.ts";
 import type { Store } from "./store.ts";
 
@@ -18,33 +20,54 @@ export function setDeadline(store: Store, key: EntryKey, groups: Siblings, expir
   return store.put(key, { contentType, value, expiresAtMs, observed, isStored: true }, nowMs, before);
 }
 
-/** A client's write. A concurrent increment may have copied a TTL that this write removes, so a number or a merged value gets a PERSIST. */
+/** A client's write. `before`: all siblings of the key, if the caller has read them. */
 export function putValue(store: Store, key: EntryKey, write: LocalWrite, nowMs: number, before?: Siblings): Change {
   const change = store.put(key, write, nowMs, before);
-  const isReplacedTtl = (old: Sibling): boolean =>
-    (isTerm(old) ? statedMsOf(old) === 0 && !isZero(old) : old.expiresAtMs > nowMs) && includesDot(change.entry.gone, old.dot);
-  if (write.expiresAtMs !== 0 || !change.before.some(isReplacedTtl) || store.history !== undefined) return change;
+  if (change.before.length === 0) return change;
   const written = change.after.find(({ dot }) => sameDot(dot, change.dot))!;
-  if (statedMsOf(written) !== 0 || (mergingOf(written) ?? plainNumberIn(written)) === undefined) return change;
-  return { ...inOneChange(change, setDeadline(store, key, [written], 0, nowMs, change.after)), dot: change.dot, spared: change.spared };
+  const zeroed = holdsShares(written) ? change : leavingZero(store, change, nowMs);
+  return persisting(store, zeroed, write, written, nowMs);
 }
 
-/** A client's deletion. A concurrent increment repeats all of a counter's shares, so the deletion leaves a zero that cancels them. */
-export function deleteValue(store: Store, key: EntryKey, observed: readonly Dot[] | undefined, nowMs: number): Change | undefined {
-  const before = store.read(key);
-  const zeros = before.filter(isZero);
-  const isKept = (dot: Dot): boolean => includesDot(dotsOf(zeros), dot);
+/** A concurrent increment may have copied a TTL that the write removes, so a number or a merged value gets a PERSIST. */
+function persisting(store: Store, change: Change, write: LocalWrite, written: Sibling, nowMs: number): Change {
+  const isReplacedTtl = (old: Sibling): boolean =>
+    (isTerm(old) ? statedMsOf(old) === 0 : old.expiresAtMs > nowMs) && !isZero(old) && includesDot(change.entry.gone, old.dot);
+  if (write.expiresAtMs !== 0 || !change.before.some(isReplacedTtl) || store.history !== undefined) return change;
+  if (statedMsOf(written) !== 0 || (mergingOf(written) ?? plainNumberIn(written)) === undefined) return change;
+  return followedBy(change, setDeadline(store, change.key, [written], 0, nowMs, change.after));
+}
+
+/** A client's deletion. It leaves the key's zeros in place. */
+export function deleteValue(
+  store: Store,
+  key: EntryKey,
+  observed: readonly Dot[] | undefined,
+  nowMs: number,
+  before = store.read(key),
+): Change | undefined {
+  const zeros = dotsOf(before.filter(isZero));
   const named =
-    zeros.length === 0 ? observed : (observed ?? [...dotsOf(before), ...store.quarantine.lostDots(key)]).filter((dot) => !isKept(dot));
+    zeros.length === 0 ? observed : (observed ?? [...dotsOf(before), ...store.quarantine.lostDots(key)]).filter((dot) => !includesDot(zeros, dot));
   const change = store.remove(key, named, nowMs, before);
-  if (change === undefined || store.history !== undefined) return change;
-  const deleted = before.filter((one) => isCounter(one) && !hasEnded(one, nowMs) && includesDot(change.entry.gone, one.dot));
-  if (deleted.length === 0) return change;
-  const { contentType, value } = zeroAfter([...deleted, ...zeros], store.stamps.latest);
+  return change && leavingZero(store, change, nowMs);
+}
+
+/** A concurrent increment repeats all of a counter's shares, so a change that removes a counter leaves a zero that cancels them. */
+function leavingZero(store: Store, change: Change, nowMs: number): Change {
+  const { key, before, after, entry } = change;
+  const removed = before.filter((one) => holdsShares(one) && !hasEnded(one, nowMs) && includesDot(entry.gone, one.dot));
+  if (removed.length === 0 || store.history !== undefined || !canReadZeroOf(key, store.level)) return change;
+  const zeros = after.filter(isZero);
+  const { contentType, value } = zeroAfter([...removed.map(unwrap), ...zeros], store.stamps.latest);
   // A deletion must free space on a full disk.
   if (!hasDiskSpace(store.reader, value.length)) return change;
-  const zero = { contentType, value, expiresAtMs: 0, observed: dotsOf(zeros), isStored: true };
-  return { ...inOneChange(change, store.put(key, zero, nowMs, change.after)), dot: change.dot };
+  return followedBy(change, store.put(key, { contentType, value, expiresAtMs: 0, observed: dotsOf(zeros), isStored: true }, nowMs, after));
+}
+
+/** A client's change, and a term that belongs to it. */
+function followedBy(change: Change, term: Change): Change {
+  return { ...inOneChange(change, term), dot: change.dot, spared: change.spared };
 }
 
 function inOneChange(first: Change, second: Change): Change {

@@ -8,6 +8,7 @@ import { memberKey } from "../../core/collections/entries.ts";
 import { COLLECTION_ROWS } from "../../core/collections/rows.ts";
 import { formatDot } from "../../core/data/dot.ts";
 import { prefixEnd, type EntryKey } from "../../core/data/layout.ts";
+import { isZero } from "../../core/data/lives.ts";
 import { ownerOf } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { MemberChange } from "../../core/interface/collections.ts";
@@ -82,6 +83,7 @@ function dotsByMember(store: Store): string[] | undefined {
     return NAMES.map((name) =>
       store
         .read(memberKey(KEY, "zset", name))
+        .filter((sibling) => !isZero(sibling))
         .map(({ dot }) => formatDot(dot))
         .join(),
     );
