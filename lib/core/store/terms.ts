@@ -4,6 +4,7 @@ import { compareDots, includesDot, sameDot, type Dot } from "../data/dot.ts";
 import { dotsOf, hasEnded, type Sibling, type Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { groupsIn, holdsShares, isTerm, isZero, mergingOf, statedMsOf, termFor, withoutTerms } from "../data/lives.ts";
+import { addDecimals, decimalOf, isCountable, negative, textOfDecimal } from "../policy/decimal.ts";
 import { plainNumberIn, zeroAfter } from "../policy/stored.ts";
 import { hasDiskSpace } from "../rows/disk-space.ts";
 import { canReadZeroOf } from "../wire/release-14.ts";
@@ -22,6 +23,22 @@ export function setDeadline(store: Store, key: EntryKey, groups: Siblings, expir
 
 /** A client's write. `before`: all siblings of the key, if the caller has read them. */
 export function putValue(store: Store, key: EntryKey, write: LocalWrite, nowMs: number, before?: Siblings): Change {
+  const start = store.history === undefined ? startOf(write) : undefined;
+  if (start === undefined) return putOne(store, key, write, nowMs, before);
+  const created = putOne(store, key, { ...write, value: start }, nowMs, before);
+  const increment = { contentType: "", value: start, expiresAtMs: 0, increment: write.added };
+  return inOneChange(created, store.put(key, increment, nowMs, created.after));
+}
+
+/** The number before the increments that a transaction has folded into its write; undefined if there are none, or no counter can show it. */
+function startOf(write: LocalWrite): Uint8Array | undefined {
+  if (write.added === undefined || write.added === 0) return undefined;
+  const [sum, added] = [plainNumberIn(write), decimalOf(String(write.added))];
+  const start = sum && added && addDecimals(sum, negative(added));
+  return start !== undefined && [start, sum!].every(isCountable) ? Buffer.from(textOfDecimal(start)) : undefined;
+}
+
+function putOne(store: Store, key: EntryKey, write: LocalWrite, nowMs: number, before: Siblings | undefined): Change {
   const change = store.put(key, write, nowMs, before);
   if (change.before.length === 0) return change;
   const written = change.after.find(({ dot }) => sameDot(dot, change.dot))!;

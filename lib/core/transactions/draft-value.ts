@@ -138,8 +138,16 @@ function asPut(drafted: DraftedKey, next: Touch | Increment, nowMs: number, stor
     keptExpiryMs: next.kind === "increment" && next.ttlMs === undefined ? keptExpiryOf(drafted) : undefined,
     parts: rule === "fields" || rule === "union" ? rule : undefined,
     isCounter: storesWholeValues && rule === "counter",
+    added: storesWholeValues ? undefined : addedAfter(drafted.operation, next),
     partTtlsMs: fieldTtlsAfter(drafted, next, nowMs),
   };
+}
+
+/** See `Put`. A blind SET and the increments behind it stay one SET: two nodes that compute the same total must not add up. */
+function addedAfter(earlier: KeyOperation | undefined, next: Touch | Increment): Amount | undefined {
+  const added = earlier?.kind === "put" ? earlier.added : earlier?.kind === "increment" ? earlier.by : 0;
+  const sum = added === undefined || next.kind === "touch" ? added : addIncrements(added, next.by);
+  return typeof sum === "object" ? undefined : sum;
 }
 
 /** The stored expiry, if the transaction has left it alone so far. */

@@ -20,6 +20,7 @@ export async function runOnOneDraft<T>(
   const untilMs = draft.options.nowMs() + SHARED_MS_MAX;
   const results: T[] = [];
   for (const [at, body] of bodies.entries()) {
+    draft.beginTransaction();
     try {
       results.push(await body(draft));
     } catch (error) {
