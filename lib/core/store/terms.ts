@@ -1,9 +1,10 @@
 /** The writes that add a term to a key (lib/core/data/lives.ts). */
 import { unwrap } from "../collections/entries.ts";
 import { compareDots, includesDot, sameDot, type Dot } from "../data/dot.ts";
-import { dotsOf, hasEnded, type Sibling, type Siblings } from "../data/entry.ts";
+import { dotsOf, hasEnded, unended, type Sibling, type Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { groupsIn, holdsShares, isTerm, isZero, mergingOf, statedMsOf, termFor, withoutTerms } from "../data/lives.ts";
+import { heldDots } from "../data/token.ts";
 import { addDecimals, decimalOf, isCountable, negative, textOfDecimal } from "../policy/decimal.ts";
 import { plainNumberIn, zeroAfter } from "../policy/stored.ts";
 import { hasDiskSpace } from "../rows/disk-space.ts";
@@ -43,7 +44,19 @@ function putOne(store: Store, key: EntryKey, write: LocalWrite, nowMs: number, b
   if (change.before.length === 0) return change;
   const written = change.after.find(({ dot }) => sameDot(dot, change.dot))!;
   const zeroed = holdsShares(written) ? change : leavingZero(store, change, nowMs);
-  return persisting(store, zeroed, write, written, nowMs);
+  return endingSpared(store, persisting(store, zeroed, write, written, nowMs), written, nowMs);
+}
+
+/** A spared value must not appear when the new one has expired, so it gets the same deadline, in place of its own. */
+function endingSpared(store: Store, change: Change, written: Sibling, nowMs: number): Change {
+  const { spared = [] } = change;
+  // A spared term may also cover the new value, so only the deadline that the write has stated counts.
+  const statedMs = statedMsOf(written);
+  if (spared.length === 0 || statedMs === 0) return change;
+  const hidden = unended(change.after, nowMs).filter(({ dot }) => includesDot(heldDots(spared), dot));
+  if (withoutTerms(hidden).every(({ expiresAtMs }) => expiresAtMs === statedMs)) return change;
+  const term = setDeadline(store, change.key, hidden, statedMs, nowMs, change.after);
+  return { ...followedBy(change, term), spared: [...spared.filter((dot) => !includesDot(term.entry.gone, dot)), term.dot].sort(compareDots) };
 }
 
 /** A concurrent increment may have copied a TTL that the write removes, so a number or a merged value gets a PERSIST. */
