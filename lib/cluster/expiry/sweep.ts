@@ -283,7 +283,7 @@ export class Sweep {
       const state = pendingState(store, row.slice(isDue ? DUE.length + SCORE_BYTES : LEFTOVER.length), dueMs);
       const lifetime = this.#lifetimeOf(state);
       slice.spend(0);
-      if (isDue && !isForeign && !isExpired(state)) store.collections.dropRow(row);
+      if (isDue && !isForeign && !isExpired(state) && !state.isExtended) store.collections.dropRow(row);
       if (lifetime === undefined) pass.rows++;
       if (lifetime === undefined || lifetime.endedMs > dueMs) return true;
       if (this.#holds(absent, lifetime, isForeign, !this.#hasCertainlyEnded(state.key, lifetime))) return true;
