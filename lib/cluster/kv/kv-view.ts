@@ -188,7 +188,9 @@ function pendingValue(store: Store, key: EntryKey, nowMs: number): KvValue | und
 
 /** The error for a rejected write. If the write was stored anyway, the error carries its tokens, so that the client can retry safely. */
 export function writeErrorOf(result: Extract<WriteResult, { ok: false }>, digestKey: DigestKey, keys: readonly EntryKey[]): ConcordError {
-  const { error, dots } = result;
+  const { error } = result;
+  // Deletions of overflow keys may follow.
+  const dots = result.dots?.slice(0, keys.length);
   // Without a copy of the whole write, a ring may still have stored it in some partitions.
   const stored = result.copies > 0 ? keys.length : (dots?.filter((some) => some !== undefined).length ?? 0);
   if (dots === undefined) return stored === 0 ? error : new ConcordError(error.code, error.message, { stored });

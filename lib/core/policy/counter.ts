@@ -156,10 +156,10 @@ export function zeroOf(counters: readonly Counter[]): Counter {
   return { shares, cancelled, counted: ZERO, base: isEmpty ? base : { ...base, offset: ZERO, order: base.order + 1n }, origins };
 }
 
-/** A number that was set concurrently with the deletion outlives it whole. */
+/** A number that was set concurrently with the deletion outlives it. The increments that the deletion has seen still go. */
 export function withZero(counter: Counter, zero: Counter): Counter {
   const isSeen = ({ name, counter: at }: Share): boolean => (named(zero.origins, name)?.counter ?? 0) >= at;
-  return counter.origins.every(isSeen) ? joinCounters([counter, zero]) : counter;
+  return joinCounters([counter, counter.origins.every(isSeen) ? zero : { ...zero, base: undefined }]);
 }
 
 /** The new base outranks the one that it replaces, whatever the clocks say. */

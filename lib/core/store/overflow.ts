@@ -4,18 +4,35 @@
  */
 import { escapeBytes } from "../data/binary-keys.ts";
 import { SIBLINGS_MAX } from "../data/codec.ts";
-import { byTime, NO_SIBLINGS, type Sibling, type Siblings } from "../data/entry.ts";
+import { byTime, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../data/entry.ts";
 import { keyToBytes, type EntryKey } from "../data/layout.ts";
-import { isTerm } from "../data/lives.ts";
+import { isCounter, isTerm, withDeadlines } from "../data/lives.ts";
 import { inDatabase, nameOfEntry, ownerOf, partAt, splitDatabase, userKeyOf } from "../data/reserved-keys.ts";
 import { slotOf } from "../partitions/hash-slot.ts";
-import { fitsEntry, MERGED_BYTES_MAX } from "./capacity.ts";
+import { joinedCounters } from "../policy/stored.ts";
+import { bytesIn, fitsEntry, MERGED_BYTES_MAX } from "./capacity.ts";
 import type { LocalWrite } from "./change.ts";
 
 export const OVERFLOW_KEYS = "concord-overflow:";
 
 /** Leaves room for the rest of an overflow key. */
 const ORIGIN_CHARS_MAX = 900;
+
+/** Each concurrent increment repeats all shares, and a move would take its own out of the total. So counters are joined long before. */
+export function areCrowdingCounters(merged: Siblings, nowMs: number): boolean {
+  if (merged.length < 2 || (bytesIn(merged) < MERGED_BYTES_MAX / 3 && merged.length < SIBLINGS_MAX / 3)) return false;
+  const shown = withDeadlines(merged).filter((one) => !isExpired(one, nowMs));
+  return shown.every(isCounter) && shown.some(({ digest }) => digest !== shown[0]!.digest);
+}
+
+/** The write that replaces concurrent counters by their join. It adds no share, so nodes that do it at once write equal values. */
+export function joinOf(siblings: Siblings, nowMs: number): LocalWrite {
+  const shown = siblings.filter((one) => !isExpired(one, nowMs));
+  // With a later timestamp, it could count as a write after the deadline.
+  const writtenMs = shown.reduce((ms, { stamp }) => Math.max(ms, stamp.ms), 0);
+  const expiresAtMs = shown.reduce((ms, one) => Math.max(ms, one.expiresAtMs), 0);
+  return { ...joinedCounters(shown), expiresAtMs, keptExpiryMs: expiresAtMs, isStored: true, writtenMs };
+}
 
 /** The siblings that must leave the entry. The latest stay, in the same order on every node, so no node moves the value that is shown. */
 export function excessOf(merged: Siblings): Siblings {
@@ -55,7 +72,14 @@ function tagOf(key: EntryKey): number {
 }
 
 /** The key, and the member's id after its part letter. */
-function originOf(key: EntryKey): string {
+export function originOf(key: EntryKey): string {
   const member = ownerOf(key) === key ? "" : `:${key.slice(partAt(key) + 1)}`;
   return escapeBytes(userKeyOf(key) + member).slice(0, ORIGIN_CHARS_MAX);
+}
+
+const OVERFLOW_KEY = new RegExp(`^${OVERFLOW_KEYS}\\{\\d+\\}(.*):[0-9a-f]{16}-\\d+$`, "s");
+
+/** What `originOf` had returned for an overflow key's origin; undefined for any other key. */
+export function originNamedBy(key: EntryKey): string | undefined {
+  return ownerOf(key) === key ? OVERFLOW_KEY.exec(userKeyOf(key))?.[1] : undefined;
 }

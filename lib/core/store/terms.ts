@@ -56,7 +56,10 @@ function endingSpared(store: Store, change: Change, written: Sibling, nowMs: num
   const hidden = unended(change.after, nowMs).filter(({ dot }) => includesDot(heldDots(spared), dot));
   if (withoutTerms(hidden).every(({ expiresAtMs }) => expiresAtMs === statedMs)) return change;
   const term = setDeadline(store, change.key, hidden, statedMs, nowMs, change.after);
-  return { ...followedBy(change, term), spared: [...spared.filter((dot) => !includesDot(term.entry.gone, dot)), term.dot].sort(compareDots) };
+  return {
+    ...followedBy(change, term),
+    spared: [...spared.filter((dot) => !includesDot(term.entry.gone, dot)), term.dot].sort(compareDots),
+  };
 }
 
 /** A concurrent increment may have copied a TTL that the write removes, so a number or a merged value gets a PERSIST. */
@@ -78,7 +81,9 @@ export function deleteValue(
 ): Change | undefined {
   const zeros = dotsOf(before.filter(isZero));
   const named =
-    zeros.length === 0 ? observed : (observed ?? [...dotsOf(before), ...store.quarantine.lostDots(key)]).filter((dot) => !includesDot(zeros, dot));
+    zeros.length === 0
+      ? observed
+      : (observed ?? [...dotsOf(before), ...store.quarantine.lostDots(key)]).filter((dot) => !includesDot(zeros, dot));
   const change = store.remove(key, named, nowMs, before);
   return change && leavingZero(store, change, nowMs);
 }
