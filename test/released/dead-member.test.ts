@@ -17,8 +17,8 @@ const CASES = ["0.13.0", "0.14.0"].flatMap((version) => ["returns and is upgrade
 for (const { version, fate } of CASES)
   test.serial(`sessions, logouts, counters and tokens keep their meaning beside a dead member of ${version} that ${fate}`, async (t) => {
     const [cluster, program] = [await createProcessCluster(t, { count: 3, proxied: true }), await releasedProgram(t, NEWEST)];
-    const nodeWith = (at: number, program: readonly string[]) =>
-      new NodeProcess(t, cluster.nodes[at]!.port, { ...cluster.nodes[at]!.options, program });
+    const nodeWith = (at: number, release: readonly string[]) =>
+      new NodeProcess(t, cluster.nodes[at]!.port, { ...cluster.nodes[at]!.options, program: release });
     const first = version === "0.13.0" ? await releasedProgram(t, THIRTEENTH) : program;
     const nodes = [0, 1, 2].map((at) => nodeWith(at, first));
     const redis = nodes.map(({ port }) => new Redis(port, "127.0.0.1", { lazyConnect: true }).on("error", () => undefined));

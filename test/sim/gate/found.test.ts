@@ -18,13 +18,13 @@ function withoutAbsence(seed: number, limits: PlanLimits): Plan {
 }
 
 for (const mutant of FOUND_MUTANTS) {
-  longTest(`the plan ${mutant.plan} passes`, async (t) => {
+  longTest(`the plan ${mutant.plan} passes without its bug: ${mutant.name}`, async (t) => {
     t.is((await simulate(foundPlan(mutant.plan, seedOf(mutant)))).failure, undefined);
   });
 }
 
 test("each plan has a planted bug", (t) => {
-  t.deepEqual(readdirSync("test/sim/found").sort(), FOUND_MUTANTS.map(({ plan }) => `${plan}.json`).sort());
+  t.deepEqual(new Set(readdirSync("test/sim/found")), new Set(FOUND_MUTANTS.map(({ plan }) => `${plan}.json`)));
 });
 
 test("a ring's node that lists no peers never leaves without a receipt, because nobody would call it back", (t) => {
