@@ -96,7 +96,8 @@ export function listKeys(storage: RangeReader, showOptions: ShowOptions, options
     range = rangeAfter(range, ENTRY, isInside ? lastFolder! : lastKey, isInside, options);
     if (separator !== undefined) step = isInside ? FIRST_ROWS : step * 2;
     // Estimate the number of rows that fill the rest of the page.
-    else step = Math.max(1, Math.min(rowsLeft, Math.ceil((step * bytesLeft) / Math.max(1, bytesMax - bytesLeft + hidden.bytes))));
+    else if (bytesMax < Infinity)
+      step = Math.max(1, Math.min(rowsLeft, Math.ceil((step * bytesLeft) / Math.max(1, bytesMax - bytesLeft + hidden.bytes))));
   }
 }
 

@@ -4,7 +4,6 @@
  * Both are classes with getters, because one is created for every read and write. A token costs a hash to compute and most callers never
  * use it, so it is computed lazily.
  */
-import { pendingState } from "../../core/collections/writer.ts";
 import { sparedAmong } from "../../core/store/spared.ts";
 import type { Store } from "../../core/store/store.ts";
 import { dotsShown, tagOf } from "../../core/data/condition.ts";
@@ -181,7 +180,7 @@ export class WrittenValues {
 
 /** The key's value, including changes that are not durable yet. */
 function pendingValue(store: Store, key: EntryKey, nowMs: number): KvValue | undefined {
-  const state = store.collections.has(key) ? pendingState(store, key, nowMs) : undefined;
+  const state = store.collections.has(key) ? store.stateOf(key, nowMs) : undefined;
   if (state?.isString === false) return state.source && new CollectionValue(state, store, nowMs);
   return show({ digestKey: store.options.digestKey, policies: store.policies, nowMs }, key, store.read(key));
 }

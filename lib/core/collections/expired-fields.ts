@@ -5,9 +5,8 @@
 import { BoundedMap } from "../bounded-map.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
-import { valueAt } from "../rows/walk.ts";
+import { rowsIn, valueAt } from "../rows/walk.ts";
 import { RUN } from "./hidden-runs.ts";
-import { rowsIn } from "./stored-members.ts";
 
 const KEYS_MAX = 1_024;
 
@@ -41,6 +40,6 @@ export class ExpiredFields {
   }
 
   #rowsBetween(from: StorageKey, to: StorageKey): number {
-    return Iterator.from(rowsIn(this.#reader, from, to, false)).reduce((count) => count + 1, 0);
+    return rowsIn(this.#reader, from, to, false, () => 1).reduce((count) => count + 1, 0);
   }
 }

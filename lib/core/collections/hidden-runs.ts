@@ -38,7 +38,7 @@ const KEYS_MAX = 1_024;
 const RUNS_MAX = 1_024;
 
 /** Only tests change it. `rowsMin`: a shorter run is as quickly read as skipped. */
-export const RUN = { rowsMin: 32 };
+export const RUN = { rowsMin: 16 };
 
 /** Skipping a run takes a new range read, which costs as much as passing this many rows. */
 const SKIP_ROWS = 8;

@@ -3,17 +3,17 @@
  *
  * The set describes the durable rows, as the counts do. It is bounded, and further keys count until they are removed.
  */
+import type { DerivedRows } from "../collections/derived.ts";
 import { SCORE_BYTES, scoreChars } from "../collections/ids.ts";
 import { DUE, LISTED, type Summary } from "../collections/rows.ts";
-import { pendingState } from "../collections/writer.ts";
+import type { KeyState } from "../collections/state.ts";
 import { isExpired, type Siblings } from "../data/entry.ts";
 import { ENTRY, EXPIRY, expiryAfter, keyOfRow, type EntryKey } from "../data/layout.ts";
 import { isMemberKey, ownerOf } from "../data/reserved-keys.ts";
-import type { StorageKey } from "../ports.ts";
+import type { StorageKey, StorageReader } from "../ports.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
 import { readPastDamage, type Row } from "../rows/walk.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
-import type { Store } from "./store.ts";
 
 /** About 25 MB. */
 export const HIDDEN_KEYS_MAX = 250_000;
@@ -32,8 +32,16 @@ const INDEXES: readonly DeadlineIndex[] = [
   { start: DUE, after: (ms) => DUE + scoreChars(ms + 1), keyOf: ({ key }) => key.slice(DUE.length + SCORE_BYTES) },
 ];
 
+/** What this class reads of the store. */
+interface Keys {
+  readonly reader: StorageReader;
+  readonly collections: DerivedRows;
+  read(key: EntryKey): Siblings;
+  stateOf(key: EntryKey, nowMs: number): KeyState;
+}
+
 export class HiddenKeys {
-  readonly #store: Store;
+  readonly #store: Keys;
   readonly #max: number;
   readonly #keys = new Set<EntryKey>();
   /** Whether keys are hidden after the pending batch, and after the one in flight. */
@@ -45,7 +53,7 @@ export class HiddenKeys {
   /** The first unread row, by the index and the delay with which rows lie in it. */
   readonly #cursors = new Map<string, StorageKey>();
 
-  constructor(store: Store, max: number) {
+  constructor(store: Keys, max: number) {
     this.#store = store;
     this.#max = max;
   }
@@ -85,7 +93,7 @@ export class HiddenKeys {
     const store = this.#store;
     try {
       if (!store.collections.has(key)) return this.#haveAllExpired(store.read(key));
-      const state = pendingState(store, key, this.#nowMs);
+      const state = store.stateOf(key, this.#nowMs);
       const isCounted = state.own.length > 0 || store.reader.get(LISTED + key) !== undefined;
       return isCounted && !state.exists;
     } catch (error) {
@@ -100,6 +108,11 @@ export class HiddenKeys {
 
   #isTracked(key: EntryKey): boolean {
     return this.#keys.has(key) || this.#pending.has(key) || this.#written.has(key);
+  }
+
+  /** A write may come up to a tick after `advance`. Examining its collection at that earlier time would count its expired fields anew. */
+  onWrite(nowMs: number): void {
+    this.#nowMs = Math.max(nowMs, this.#nowMs);
   }
 
   onChange(key: EntryKey, after: Siblings): void {

@@ -1,10 +1,10 @@
 /** The overflow keys that a store holds (overflow.ts), so that a deletion of their origin takes them along. They are rare. */
 import { ENTRY, keyToBytes, prefixEnd, type EntryKey } from "../data/layout.ts";
-import { DATABASES, inDatabase, nameOfEntry, splitDatabase, userKeyOf } from "../data/reserved-keys.ts";
+import { DATABASES, inDatabase, nameOfEntry, originNamedBy, OVERFLOW_KEYS, splitDatabase, userKeyOf } from "../data/reserved-keys.ts";
 import { slotOf } from "../partitions/hash-slot.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
 import { readPastDamage } from "../rows/walk.ts";
-import { originNamedBy, originOf, OVERFLOW_KEYS } from "./overflow.ts";
+import { originOf } from "./overflow.ts";
 
 export class OverflowKeys {
   readonly #reader: StorageReader;

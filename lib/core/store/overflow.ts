@@ -7,13 +7,11 @@ import { SIBLINGS_MAX } from "../data/codec.ts";
 import { byTime, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../data/entry.ts";
 import { keyToBytes, type EntryKey } from "../data/layout.ts";
 import { isCounter, isTerm, withDeadlines } from "../data/lives.ts";
-import { inDatabase, nameOfEntry, ownerOf, partAt, splitDatabase, userKeyOf } from "../data/reserved-keys.ts";
+import { inDatabase, nameOfEntry, OVERFLOW_KEYS, ownerOf, partAt, splitDatabase, userKeyOf } from "../data/reserved-keys.ts";
 import { slotOf } from "../partitions/hash-slot.ts";
 import { joinedCounters } from "../policy/stored.ts";
 import { bytesIn, fitsEntry, MERGED_BYTES_MAX } from "./capacity.ts";
 import type { LocalWrite } from "./change.ts";
-
-export const OVERFLOW_KEYS = "concord-overflow:";
 
 /** Leaves room for the rest of an overflow key. */
 const ORIGIN_CHARS_MAX = 900;
@@ -75,11 +73,4 @@ function tagOf(key: EntryKey): number {
 export function originOf(key: EntryKey): string {
   const member = ownerOf(key) === key ? "" : `:${key.slice(partAt(key) + 1)}`;
   return escapeBytes(userKeyOf(key) + member).slice(0, ORIGIN_CHARS_MAX);
-}
-
-const OVERFLOW_KEY = new RegExp(`^${OVERFLOW_KEYS}\\{\\d+\\}(.*):[0-9a-f]{16}-\\d+$`, "s");
-
-/** What `originOf` had returned for an overflow key's origin; undefined for any other key. */
-export function originNamedBy(key: EntryKey): string | undefined {
-  return ownerOf(key) === key ? OVERFLOW_KEY.exec(userKeyOf(key))?.[1] : undefined;
 }

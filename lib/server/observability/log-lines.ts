@@ -1,6 +1,6 @@
 /** Turns each event of a node into one log line, or none. The base protocol fixes the wording of the lines about peers and hashes. */
 import { ownerOf } from "../../core/data/reserved-keys.ts";
-import { OVERFLOW_KEYS } from "../../core/store/overflow.ts";
+import { OVERFLOW_KEYS } from "../../core/data/reserved-keys.ts";
 import type { RepairProgress, RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import { printableKey } from "../../core/rows/damaged.ts";
 import type { LogLevel } from "../../core/ports.ts";

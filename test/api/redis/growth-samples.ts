@@ -15,7 +15,7 @@ export const SAMPLES: readonly string[] = [
   "ZREMRANGEBYSCORE z -1 -1; ZADD z @ n#; ZREMRANGEBYLEX z [n# [n#; ZPOPMIN z; ZPOPMAX z; BZPOPMIN z 0; BZPOPMAX z 0; ZMPOP 1 z MIN",
   "BZMPOP 0 1 z MAX; LPUSH l 1; LPUSHX l 1; RPUSH l 1; RPUSHX l 1; LLEN l; LINDEX l @; LSET l @ 1; LRANGE l @ @; LRANGE l 0 9; LPOP l; RPOP l",
   "LMOVE l l LEFT RIGHT; BLMOVE l l LEFT RIGHT 0; RPOPLPUSH l l; BRPOPLPUSH l l 0; BLPOP l 0; BRPOP l 0; LTRIM l 1 -1",
-  "XADD x 2-# f 1; XLEN x; XSETID x 2-#; XDEL x 2-#; XRANGE x 1-@ + COUNT 10; XREVRANGE x + - COUNT 10; XREAD COUNT 10 STREAMS x 1-@",
+  "XADD x MAXLEN 9999 2-# f 1; XLEN x; XSETID x 2-#; XDEL x 2-#; XRANGE x 1-@ + COUNT 10; XREVRANGE x + - COUNT 10; XREAD COUNT 10 STREAMS x 1-@",
   "XREADGROUP GROUP g c COUNT 1 STREAMS x >; XPENDING x g; XCLAIM x g d 0 1-#; XAUTOCLAIM x g d 0 1-@ COUNT 1; XACK x g 1-#",
   "MULTI; ZINCRBY z 1 m@; ZREVRANK z m@; ZREVRANGE z @ @; LPUSH l 1; LINDEX l @; EXEC",
 ].flatMap((line) => line.split("; "));

@@ -179,15 +179,16 @@ test("list returns each key with the prefix once, in byte order, page by page", 
   );
 });
 
-test("a page of only expired keys is empty but still has a cursor", async (t) => {
+test("a page passes expired keys, but ends with a cursor after many megabytes of them", async (t) => {
   const clock = createClock();
   const { kv } = await createDrivenNode("a", { clock });
-  for (let n = 0; n < 6; n++) await kv.write([put(`k${n}`, "1", n < 4 ? { ttlMs: 1 } : {})]);
+  const large = JSON.stringify("x".repeat(8_000_000));
+  for (let n = 0; n < 8; n++) await kv.write([put(`k${n}`, n < 6 ? large : "1", n < 6 ? { ttlMs: 1 } : {})]);
   clock.advance(1);
   const first = kv.list({ limit: 3 });
-  t.deepEqual([first.entries.length, first.cursor], [0, "k2"]);
-  const second = kv.list({ limit: 3, after: "k2" });
-  t.deepEqual([second.entries.map(({ key }) => key), second.cursor], [["k4", "k5"], undefined]);
+  t.deepEqual([first.entries.length, first.cursor], [0, "k4"]);
+  const second = kv.list({ limit: 3, after: "k4" });
+  t.deepEqual([second.entries.map(({ key }) => key), second.cursor], [["k6", "k7"], undefined]);
 });
 
 test("reads see only durable data", async (t) => {

@@ -36,11 +36,14 @@ for (const [name, proofAt] of Object.entries(PROOFS)) {
     t.deepEqual(textsAt(node), ['"saved"']);
   });
 
-  test(`a write with the ${name} that keeps a TTL spares nothing`, async (t) => {
-    const node = await createDrivenNode("a");
+  test(`a write with the ${name} that keeps a TTL gives it to the value that it spares`, async (t) => {
+    const clock = createClock();
+    const node = await createDrivenNode("a", { clock });
     await node.kv.write([put('"hidden"'), put('"shown"', { beside: true, ttlMs: 500 })]);
     await node.kv.write([put('"saved"', { ...proofAt(node), keptExpiryMs: node.kv.get("k")!.expiresAtMs })]);
-    t.deepEqual(textsAt(node), ['"saved"']);
+    t.deepEqual(textsAt(node), ['"saved"', '"hidden"']);
+    clock.advance(500);
+    t.deepEqual(textsAt(node), []);
   });
 
   test(`a write with the ${name} replaces values that equal the shown one, or were merged into it`, async (t) => {

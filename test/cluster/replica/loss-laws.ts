@@ -5,7 +5,7 @@ import { SIBLINGS_MAX } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { entryAt } from "../../../lib/core/data/layout.ts";
 import { ENTRY_BYTES_MAX, MERGED_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
-import { OVERFLOW_KEYS } from "../../../lib/core/store/overflow.ts";
+import { OVERFLOW_KEYS } from "../../../lib/core/data/reserved-keys.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";

@@ -1,12 +1,24 @@
 /** Concurrent values that do not fit into one entry move to keys of their own. */
 import test from "ava";
 import * as fc from "fast-check";
+import { conflicts } from "../../../cmd/commands/conflicts.ts";
+import { doctor } from "../../../cmd/commands/doctor.ts";
+import type { NodeKv } from "../../../lib/cluster/kv/kv.ts";
 import { KEY_BYTES_MAX } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { keyFromBytes, keyToBytes } from "../../../lib/core/data/layout.ts";
-import { checkNotReserved, inDatabase, membersPrefix, nameOfBytes, splitDatabase } from "../../../lib/core/data/reserved-keys.ts";
+import {
+  checkNotReserved,
+  inDatabase,
+  membersPrefix,
+  nameOfBytes,
+  OVERFLOW_KEYS,
+  splitDatabase,
+} from "../../../lib/core/data/reserved-keys.ts";
 import { partitionOf } from "../../../lib/core/partitions/slots.ts";
-import { OVERFLOW_KEYS, overflowOf } from "../../../lib/core/store/overflow.ts";
+import { overflowOf } from "../../../lib/core/store/overflow.ts";
+import { runCommand, runWithStreams } from "../../cmd/terminal.ts";
+import { startTestNode } from "../../support/nodes.ts";
 import { holds } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore } from "../../support/stores.ts";
 
@@ -59,4 +71,22 @@ test("an overflow key is a valid key in the database and the partition of its or
     return isPlaced && split.key.startsWith(OVERFLOW_KEYS) && to.length <= KEY_BYTES_MAX;
   });
   await holds(t, property, { numRuns: 100 });
+});
+
+test("doctor and the list of conflicts name a moved value, and the key's deletion removes it", async (t) => {
+  const node = await startTestNode(t);
+  const [store] = (node.kv as NodeKv).stores.all();
+  const other = (await openTestStore("b")).store;
+  for (const key of ["report", "report:2"]) {
+    await node.kv.write([{ key, value: Buffer.from("1") }]);
+    store!.put(key, large(2), NOW + 1);
+    store!.merge(other.put(key, large(1), NOW).entry, new Context(), NOW + 2);
+  }
+  await node.kv.write([{ key: "flush", value: Buffer.from("1") }]);
+  const named = async () =>
+    (await runWithStreams(conflicts, [`--node=${node.url}`])).stderr.match(/^\S+(?= had a further value)/gm)?.sort();
+  t.deepEqual(await named(), ["report", "report:2"]);
+  t.like(await node.kv.write([{ key: "report", value: undefined }]), { changed: [true] });
+  t.deepEqual(await named(), ["report:2"]);
+  t.regex((await runCommand(doctor, [`--node=${node.url}`])).stdout, /The key "report:2" had more concurrent values/);
 });

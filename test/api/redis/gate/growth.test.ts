@@ -1,8 +1,12 @@
 /**
- * What Redis does in O(1) or O(log N) touches no more rows in a larger store, at rest and just after writes. The exceptions are under
- * "Cost" in examples/manual/collections.md. This file needs its own process, because it instruments the storage's classes and seeds `Math.random`.
+ * What Redis does in O(1) or O(log N) touches no more rows in a larger store, at rest and just after writes. Nor does it beside
+ * hidden members. The exceptions are under "Cost" in examples/manual/collections.md. This file needs its own process, because it instruments the storage's classes and seeds `Math.random`.
  */
 import type { ExecutionContext } from "ava";
+import type { NodeKv } from "../../../../lib/cluster/kv/kv.ts";
+import { UNTRIMMED } from "../../../../lib/core/collections/rows.ts";
+import { hasRows } from "../../../../lib/core/rows/walk.ts";
+import { featuresOf } from "../../../../lib/storage/folder.ts";
 import type { Storage, StorageCount, StoragePage } from "../../../../lib/core/ports.ts";
 import { Prng } from "../../../../lib/sim/prng.ts";
 import { TranslatedStorage } from "../../../../lib/storage/row-format/translated-storage.ts";
@@ -12,7 +16,7 @@ import { Memtable } from "../../../../lib/storage/wal/memtable.ts";
 import { startVoters } from "../../../server/primary/support.ts";
 import { send } from "../../../support/http.ts";
 import { longTest, longTestIf } from "../../../support/long.ts";
-import { startTestNode, type TestNode } from "../../../support/nodes.ts";
+import { haveSameData, startCluster, startTestNode, until, type TestNode } from "../../../support/nodes.ts";
 import { startRing } from "../../../support/rings.ts";
 import { temporaryFolder } from "../../../support/teardown.ts";
 import { HTTP_SAMPLES, SAMPLES } from "../growth-samples.ts";
@@ -153,3 +157,65 @@ for (const [mode, start] of Object.entries(MODES))
     t.deepEqual(growing, []);
     t.true(new Set(large!["after writes"].values()).size > 10, "no rows were counted");
   });
+
+/** Each leaves many members hidden, among the names that `fill` uses. The first commands run while the peer is up. */
+const HIDING: Readonly<Record<string, (names: readonly string[]) => readonly (readonly (string | number)[])[][]>> = {
+  "expired collections": (names) => [
+    [
+      ["HSET", "{k}h", ...names.flatMap((name) => [name, 1])],
+      ["SADD", "{k}s", ...names],
+      ["ZADD", "{k}z", ...names.flatMap((name) => [1, name])],
+      ["RPUSH", "{k}l", ...names],
+      // Below and above the ids of the visible records.
+      ...names.map((_, at) => ["XADD", "{k}x", `${at < names.length / 2 ? 0 : 3}-${at + 1}`, "f", 1]),
+    ],
+    [..."hszlx"].map((key) => ["PEXPIRE", `{k}${key}`, 1]),
+  ],
+  "expired fields": (names) => [
+    [["HSET", "{k}h", ...names.flatMap((name) => [name, 1])]],
+    [["HPEXPIRE", "{k}h", 1, "FIELDS", names.length, ...names]],
+  ],
+  "removed counters": (names) => [
+    names.flatMap((name) => [
+      ["HINCRBY", "{k}h", name, 1],
+      ["ZINCRBY", "{k}z", 1, name],
+    ]),
+    [["DEL", "{k}h", "{k}z"]],
+  ],
+};
+
+const VISIBLE = 100;
+
+/** A random member is drawn from all visible ones, with a seek for each. */
+const HIDDEN_SLACK_ROWS = 6 * VISIBLE;
+
+async function measureBesideDeadPeer(t: ExecutionContext, [whileUp = [], afterwards = []]: ReturnType<(typeof HIDING)[string]>) {
+  const folder = await temporaryFolder(t);
+  const [node, peer] = (await startCluster(t, 2, (at) => (at === 0 ? { folder } : {}))) as [TestNode, TestNode];
+  const redis = await connectResp(t, node.port);
+  await until("the cluster level", async () => (await featuresOf(folder)).isLevelCurrent, [node, peer]);
+  await Promise.all(whileUp.map((words) => run(redis, ...words)));
+  await until("the peer to have all", () => haveSameData([node, peer]), [node, peer]);
+  await peer.stop();
+  for (const words of afterwards) await run(redis, ...words);
+  await until("the members to be hidden", async () => (await redis("EXISTS", "{k}h", "{k}x")) === ":0", [node]);
+  await fill(redis, VISIBLE);
+  // The first walk of a range passes its hidden rows once, and the sweep removes their order rows.
+  await until("the order rows to go", () => !hasRows((node.kv as NodeKv).stores.all()[0]!.reader, UNTRIMMED), [node]);
+  // Until a checkpoint, a count passes those deleted rows in the storage's memory. A compaction begins with one.
+  await send(node.url, "POST", "/compact");
+  await until("the compaction", async () => (await send(node.url, "GET", "/status")).json.compaction?.last, [node]);
+  await measure(node, redis, VISIBLE, 1);
+  return measure(node, redis, VISIBLE, 2);
+}
+
+for (const [name, hide] of Object.entries(HIDING))
+  for (const count of [2_000, 20_000])
+    longTestIf(count > 2_000)(`no command touches more rows beside ${count} members of ${name}`, async (t) => {
+      const names = Array.from({ length: count }, (_, at) => `m${at % VISIBLE}-${at}`);
+      const [fresh, beside] = [await measureBesideDeadPeer(t, []), await measureBesideDeadPeer(t, hide(names))];
+      const growing = [...fresh].flatMap(([sample, rows]) =>
+        beside.get(sample)! > 2 * rows + HIDDEN_SLACK_ROWS ? `${sample}: ${rows} rows, then ${beside.get(sample)}` : [],
+      );
+      t.deepEqual(growing, []);
+    });

@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { intentKey, memberKey } from "../../../../lib/core/collections/entries.ts";
 import { rebuildDerived } from "../../../../lib/core/collections/rebuild.ts";
 import { CLEARING } from "../../../../lib/core/collections/rows.ts";
-import { CollectionWriter, pendingState, type ChangedEntry } from "../../../../lib/core/collections/writer.ts";
+import { CollectionWriter, type ChangedEntry } from "../../../../lib/core/collections/writer.ts";
 import { CollectionView } from "../../../../lib/core/collections/view.ts";
 import { Context } from "../../../../lib/core/data/context.ts";
 import { HISTORY, POINT, UNDO } from "../../../../lib/core/data/layout.ts";
@@ -33,7 +33,7 @@ const step = (store: Store) => withWriter(store, (writer) => writer.continueClea
 
 /** Fails unless the count agrees with the members. */
 function membersIn(store: Store): number[] {
-  const { source } = pendingState(store, "s", NOW);
+  const { source } = store.stateOf("s", NOW);
   const members = source === undefined ? [] : Array.from(new CollectionView(source).members(), ({ name }) => Number(String(name)));
   if (members.length !== (source?.count ?? 0)) throw new Error(`${members.length} members count as ${source?.count}`);
   return members.sort((a, b) => a - b);
