@@ -79,7 +79,7 @@ export const section: Section = {
 };
 
 /** The nodes are new and durable, and have default settings. */
-async function onTwoNodes(use: Use): Promise<void> {
+export async function onTwoNodes(use: Use): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), "concord-applications-"));
   const ports = await freePorts(2);
   const peers = ports.map((port) => `http://localhost:${port}`);

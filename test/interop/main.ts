@@ -9,6 +9,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<{ readonly section: Sectio
   grpc: () => import("./grpc.ts"),
   redis: () => import("./redis.ts"),
   applications: () => import("./applications.ts"),
+  limiters: () => import("./limiters.ts"),
   voters: () => import("./voters.ts"),
   servers: () => import("./servers.ts"),
   locks: () => import("./locks.ts"),

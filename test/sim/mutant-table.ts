@@ -12,6 +12,7 @@ import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
 import { FOUND_MUTANTS } from "./mutants-of-found.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
 import { MAINTENANCE_MUTANTS } from "./mutants-of-maintenance.ts";
+import { COUNTING_MUTANTS } from "./mutants-of-counting.ts";
 import { MOVING_MUTANTS } from "./mutants-of-moving.ts";
 import { ONE_HISTORY_MUTANTS } from "./mutants-of-one-history.ts";
 import { VOTER_MUTANTS } from "./mutants-of-voters.ts";
@@ -141,8 +142,8 @@ const causality: readonly Mutant[] = [
   {
     name: "a write claims dots that it has not seen",
     file: "lib/core/store/store.ts",
-    find: "entry: { key, record, gone: observed },",
-    replace: "entry: { key, record, gone: [...observed, ...dotsOf(before)] },",
+    find: "entry: { key, record, gone },",
+    replace: "entry: { key, record, gone: [...gone, ...dotsOf(before)] },",
   },
   {
     name: "a merge keeps only the incoming values",
@@ -247,8 +248,8 @@ const merging: readonly Mutant[] = [
   {
     name: "an increment starts from zero",
     file: "lib/core/store/local-write.ts",
-    find: "return increment(held.length > 0 ?",
-    replace: "return increment(held.length === 1 ?",
+    find: "return increment(held, dot",
+    replace: "return increment(held.length === 1 ? held : [], dot",
   },
   {
     name: "the older share of a counter wins",
@@ -317,6 +318,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ONE_HISTORY_MUTANTS,
   ...FOUND_MUTANTS,
   ...TOUCH_MUTANTS,
+  ...COUNTING_MUTANTS,
   ...PARTS_MUTANTS,
   ...COLLECTION_MUTANTS,
   ...CONFLICT_MUTANTS,

@@ -46,8 +46,8 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "collections: a deletion leaves the members",
     file: "lib/core/collections/writer.ts",
-    find: "this.#removeAll(() => true);",
-    replace: "this.#removeAll(() => false);",
+    find: "this.#removeAll(() => true, cause);",
+    replace: "this.#removeAll(() => false, cause);",
   },
   {
     name: "collections: adding a member that is present writes nothing",
@@ -64,7 +64,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "collections: a member's old score stays in the index",
     file: "lib/core/collections/derived.ts",
-    find: "if (oldRow !== undefined && oldRow !== newRow) this.overlay.set(oldRow, undefined);",
+    find: "if (oldRow !== undefined && oldRow !== newRow) this.#setOrderRow(place, oldRow, undefined);",
     replace: "",
   },
   {

@@ -60,10 +60,10 @@ const sparing: readonly Mutant[] = [
     replace: "? {} : {};",
   },
   {
-    name: "sparing: a write with a TTL leaves the hidden values",
+    name: "sparing: a write with a TTL removes the hidden values",
     file: "lib/cluster/kv/kv-operations.ts",
-    find: "resolves === undefined && !hasTtl(put)",
-    replace: "resolves === undefined",
+    find: "put, resolves === undefined)",
+    replace: "put, resolves === undefined && put.ttlMs === undefined)",
   },
   {
     name: "sparing: a hidden value loses its term",

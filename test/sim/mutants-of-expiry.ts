@@ -50,7 +50,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     name: "a member that has expired cannot be removed by name",
     laws: "expiry",
     file: "lib/core/collections/writer.ts",
-    find: "if (before === undefined) this.#remove(key, dotsOf(withoutMarks(held)), held);",
+    find: "if (before === undefined) this.#delete(key, dotsOf(withoutMarks(held)), held);",
     replace: "if (before === undefined) this.#remove(key, [], held);",
   },
   {

@@ -18,8 +18,8 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
   {
     name: "zeros: an increment ignores the zero that it replaces",
     file: "lib/core/store/local-write.ts",
-    find: "increment(held.length > 0 ? held : before.filter(isZero),",
-    replace: "increment(held,",
+    find: "shown.length === 0 ? before.filter(isZero)",
+    replace: "shown.length === 0 ? shown",
     laws: "zeros",
   },
   {
@@ -32,15 +32,15 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
   {
     name: "zeros: a second deletion removes the zero",
     file: "lib/core/store/terms.ts",
-    find: "(dot) => !isKept(dot)",
-    replace: "(dot) => !isKept(dot) || true",
+    find: "(dot) => !includesDot(zeros, dot)",
+    replace: "(dot) => !includesDot(zeros, dot) || true",
     laws: "zeros",
   },
   {
     name: "zeros: a share is cancelled although a SET has subtracted it",
     file: "lib/core/policy/counter.ts",
-    find: "set.includes(one) || !isSubtracted(share)",
-    replace: "set.includes(one) || !isSubtracted(share) || true",
+    find: "if (seen === undefined) return cancelling;",
+    replace: "if (seen === undefined || seen.counter > 0) return cancelling;",
     laws: "zeros",
   },
   {
