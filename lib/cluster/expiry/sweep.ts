@@ -13,7 +13,7 @@ import { scoreChars, SCORE_BYTES } from "../../core/collections/ids.ts";
 import { lifetimeOf, type Lifetime } from "../../core/collections/renewals.ts";
 import { CLEARING, DUE, LEFTOVER, RENEWED } from "../../core/collections/rows.ts";
 import type { KeyState } from "../../core/collections/state.ts";
-import { CollectionWriter, pendingState, type ChangedEntry } from "../../core/collections/writer.ts";
+import { CollectionWriter, type ChangedEntry } from "../../core/collections/writer.ts";
 import { dotOfKey, includesDot } from "../../core/data/dot.ts";
 import { dotsOf, hasEnded, type Siblings } from "../../core/data/entry.ts";
 import { dotAtEnd, EXPIRY, expiryAfter, keyOfRow, prefixEnd, type EntryKey } from "../../core/data/layout.ts";
@@ -171,7 +171,7 @@ export class Sweep {
     for (const [key, isForeign] of this.#batch) {
       if (isFull()) return { ...swept, hasMore: true };
       this.#batch.delete(key);
-      const state = pendingState(store, key, now.wallMs);
+      const state = store.stateOf(key, now.wallMs);
       const lifetime = this.#lifetimeOf(state);
       if (lifetime === undefined) continue;
       if (this.#holds(proven, lifetime, isForeign, this.#proof.hasUnseenWrites(key) || !this.#hasCertainlyEnded(key, lifetime))) continue;
@@ -280,7 +280,7 @@ export class Sweep {
       if (row.startsWith(RENEWED)) return this.#visitRenewed(row, dueMs, absent, slice);
       const isDue = row.startsWith(DUE);
       const isForeign = isDue && row >= dueEnd;
-      const state = pendingState(store, row.slice(isDue ? DUE.length + SCORE_BYTES : LEFTOVER.length), dueMs);
+      const state = store.stateOf(row.slice(isDue ? DUE.length + SCORE_BYTES : LEFTOVER.length), dueMs);
       const lifetime = this.#lifetimeOf(state);
       slice.spend(0);
       if (isDue && !isForeign && !isExpired(state) && !state.isExtended) store.collections.dropRow(row);
