@@ -10,6 +10,7 @@
 import { execFileSync, fork, spawnSync, type ChildProcess } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
+import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { build, type Plugin } from "esbuild";
 import { ROOT } from "../support/launch.ts";
@@ -226,8 +227,9 @@ function compile(entry: string, outfile: string, sources: ReadonlyMap<string, st
     name: "plants the bugs",
     setup: (compiler) =>
       compiler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
-        const contents = sources.get(relative(ROOT, path).replaceAll("\\", "/"));
-        return contents === undefined ? undefined : { contents, loader: "ts" };
+        const text = sources.get(relative(ROOT, path).replaceAll("\\", "/")) ?? readFileSync(path, "utf8");
+        // A module still finds the files beside its source, such as the Lua worker.
+        return { contents: text.replaceAll("import.meta.url", JSON.stringify(pathToFileURL(path))), loader: "ts" };
       }),
   };
   return build({

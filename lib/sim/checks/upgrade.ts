@@ -36,7 +36,7 @@ export class Upgrade {
     if (this.#world.events.nowMs >= (this.#upgradedMsOf(name) ?? 0)) return;
     this.old.add(name);
     for (const method of ["onTick", "onMessage"] as const) intercept(level, method, () => undefined);
-    intercept(level, "withLevel", (_, outputs) => outputs.map(withLastLevel));
+    intercept(level, "withLevel", (proceed) => proceed().map(withLastLevel));
   }
 
   onSaved(name: string): void {

@@ -9,14 +9,15 @@ import { Sites } from "./sites.ts";
 
 const MINUTE_MS = 60_000;
 
+// The windows are short, because a node removes those that began long after it last heard of its peer.
 for (const [name, count, read] of [
-  ["a string", "INCRBY k 5; EXPIRE k 60 NX", "GET k"],
-  ["a field", "HINCRBY k f 5; HEXPIRE k 60 NX FIELDS 1 f", "HGET k f"],
+  ["a string", "INCRBY k 5; EXPIRE k 6 NX", "GET k"],
+  ["a field", "HINCRBY k f 5; HEXPIRE k 6 NX FIELDS 1 f", "HGET k f"],
 ] as const)
   test(`${name}: the windows of two split nodes do not add up along their overlaps`, async (t) => {
     const sites = await Sites.create(2);
     for (let half = 0; half < 8; half++) {
-      await sites.apart(half === 0 ? 0 : 31_000);
+      await sites.apart(half === 0 ? 0 : 3_100);
       await sites.run(half % 2, count);
     }
     await sites.meet();
