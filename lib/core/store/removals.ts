@@ -132,7 +132,7 @@ export class RecentRemovals {
   }
 }
 
-/** Copies the value, so that it does not keep a larger buffer alive. A small Buffer would keep 8 KiB of Node's pool. */
+/** Copies the value, so that it does not keep a larger buffer alive. A small Buffer would keep 64 KiB of Node's pool. */
 function rememberedOf({ writer, stamp, contentType, value }: Written): Written {
   const isSmall = value !== undefined && value.length <= REMEMBERED_BYTES_MAX;
   return { writer, stamp, contentType, value: isSmall ? new Uint8Array(value) : undefined };

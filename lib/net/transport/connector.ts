@@ -12,7 +12,7 @@ const TIMEOUT_MS = 1_000;
 /** Routers on a slow link usually buffer one or two seconds of traffic, sometimes more. */
 const LONG_TIMEOUT_MS = 8_000;
 
-/** Node.js gives each address of a name but the last only 250 ms. Half of the timeout leaves the other half to a second address. */
+/** Node.js gives each address of a name but the last only 500 ms. Half of the timeout leaves the other half to a second address. */
 export function perAddress(timeoutMs: number): { readonly autoSelectFamilyAttemptTimeout: number } {
   return { autoSelectFamilyAttemptTimeout: forSlowLinks(TIMEOUT_MS / 2, timeoutMs) };
 }

@@ -1,6 +1,6 @@
 /**
- * Guards a node that was started with an empty list of voters, as an unset shell variable gives. If a peer still holds the list, this node
- * gets no data, so it would serve old values and accept writes that no majority has seen.
+ * Guards a node that was started with --voters=none. If a peer still has voters, this node gets no data, so it would serve old values and
+ * accept writes that no majority has seen.
  */
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { NoPrimaryError } from "../../core/errors.ts";

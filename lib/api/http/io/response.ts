@@ -90,7 +90,7 @@ export function enqueueInChunks(controller: ReadableStreamDefaultController<Uint
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) controller.enqueue(bytes.subarray(at, at + CHUNK_BYTES));
 }
 
-/** If the source fails, the connection is destroyed. @hono/node-server would append the error's text and end the response normally. */
+/** If the source fails, the connection is destroyed. @hono/node-server would also print the error's stack, past our log. */
 function inChunks(source: ReadableStream<Uint8Array>, outgoing: ServerResponse): ReadableStream<Uint8Array> {
   const reader = source.getReader();
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {

@@ -65,7 +65,7 @@ export function pack(chunk: Chunk): PackedChunk {
   if (!Array.isArray(chunk)) return chunk;
   scratch.reset();
   writeBody(scratch, chunk);
-  // A Buffer would keep the 8 kB of its pool alive.
+  // A Buffer would keep the 64 KiB of its pool alive.
   const body = new Uint8Array(scratch.view());
   const counts = { rangeCount: rangeCountOf(chunk), counterCount: counterCountOf(chunk) };
   return { first: firstOf(chunk), last: lastOf(chunk), ...counts, checksum: checksumOf(chunk), body };
