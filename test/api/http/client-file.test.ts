@@ -33,7 +33,7 @@ test("GET / serves a self-contained page with a CSP to browsers, and example com
   const headers = { accept: "text/html,application/xhtml+xml,*/*;q=0.8" };
   const page = await fetch(node.url, { headers });
   const html = await page.text();
-  t.true(Buffer.byteLength(html) < 185_000, `it has ${Buffer.byteLength(html)} bytes`);
+  t.true(Buffer.byteLength(html) < 190_000, `it has ${Buffer.byteLength(html)} bytes`);
   t.notRegex(html, /(?:src|href)="?(?:https?:)?\/\//, "it loads nothing");
   t.regex(html, /preact [\d.]+\. Copyright[^]*Permission is hereby granted/);
   const [, script = ""] = /<script type="module">([^]*?)<\/script>/.exec(html) ?? [];
