@@ -74,8 +74,8 @@ const steps = isWhole || isGate ? tierSteps().filter(isDue) : [];
 const { alone = [], files: own = [], groups = [] } = Object.groupBy(parts, kindOf);
 // Steps and groups keep one core busy, and start hardly any processes. So they can use the time that other parts spend waiting.
 const fillers = [...steps, ...groups];
-await runAlone(alone, fillers);
-await runTogether([...own, ...fillers]);
+const { lastFiller } = await runAlone(alone, fillers);
+await Promise.all([lastFiller, runTogether([...own, ...fillers])]);
 
 console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
@@ -147,14 +147,14 @@ function kindOf({ tests }) {
 /** Runs the files one at a time. Meanwhile takes parts out of `spare`, and runs them one at a time with a low priority. */
 async function runAlone(all, spare) {
   let isOver = all.length === 0;
-  const inFront = async () => {
-    for (const part of all) await run(part);
-    isOver = true;
-  };
   const behind = async () => {
     while (!isOver && spare.length > 0) await run({ ...spare.shift(), isBehind: true });
   };
-  await Promise.all([inFront(), behind()]);
+  const lastFiller = behind();
+  for (const part of all) await run(part);
+  isOver = true;
+  // Waiting for it here would leave a core idle for minutes.
+  return { lastFiller };
 }
 
 /** Parts that are known to take long start first, or one of them would run by itself at the end. */

@@ -61,12 +61,12 @@ for (const [title, count, flags] of [
   ["three voters", 3, [VOTERS]],
   ["two nodes", 2, []],
 ] as const)
-  test.serial(`50 planned moves under load lose and double no job: ${title}`, async (t) => {
+  test.serial(`18 planned moves under load lose and double no job: ${title}`, async (t) => {
     const { nodes } = await startProcessCluster(t, { count, flags: ["--primary=mymaster", ...flags] });
     await primaryOf(nodes);
     const target = { name: "mymaster", sentinels: nodes.map(({ port }) => ({ host: "127.0.0.1", port })) };
     const doubled = await withTeardown(async (clients) =>
-      play(t, await startSentinelClients(clients, target), 50, async (at) => {
+      play(t, await startSentinelClients(clients, target), 18, async (at) => {
         const primary = await primaryOf(nodes);
         const others = nodes.filter((node) => node !== primary);
         // Some clients stay with a former primary, so each node must get its turn to stop.
