@@ -11,7 +11,7 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 180
     # The tests install Debian's packages, and make network namespaces.
     container:
       image: node:26-bookworm
