@@ -38,14 +38,14 @@ export const COUNTING_MUTANTS: readonly Mutant[] = [
     file: "lib/core/data/lives.ts",
     find: "Math.min(overlaps ? firstEndMs : Infinity, deadlineOf(winnerIn(group)))",
     replace: "Math.max(firstEndMs, deadlineOf(winnerIn(group)))",
-    test: ["cluster/counting/deadlines", "along their overlaps"],
+    test: ["cluster/counting/gate/deadlines", "along their overlaps"],
   },
   {
     name: "counting: a save with a TTL leaves the hidden value its own deadline",
     file: "lib/core/store/terms.ts",
     find: "spared.length === 0 || statedMs === 0",
     replace: "spared.length === 0 || statedMs >= 0",
-    test: ["cluster/counting/deadlines", "spares the hidden value"],
+    test: ["cluster/counting/gate/deadlines", "spares the hidden value"],
   },
   {
     name: "counting: a write does not split a run of hidden rows",

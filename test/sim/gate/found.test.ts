@@ -24,7 +24,7 @@ for (const mutant of FOUND_MUTANTS) {
 }
 
 test("each plan has a planted bug", (t) => {
-  t.deepEqual(new Set(readdirSync("test/sim/found")), new Set(FOUND_MUTANTS.map(({ plan }) => `${plan}.json`)));
+  t.deepEqual(readdirSync("test/sim/found").sort(), [...new Set(FOUND_MUTANTS.map(({ plan }) => `${plan}.json`))].sort());
 });
 
 test("a ring's node that lists no peers never leaves without a receipt, because nobody would call it back", (t) => {

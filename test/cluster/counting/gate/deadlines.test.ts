@@ -1,11 +1,11 @@
 /** TTLs beside concurrent counting and saving, and deletions of what has expired at only one node. */
 import test from "ava";
-import { SIBLINGS_MAX } from "../../../lib/core/data/codec.ts";
-import { Context } from "../../../lib/core/data/context.ts";
-import { MERGED_BYTES_MAX } from "../../../lib/core/store/capacity.ts";
-import { compared } from "../../support/explained.ts";
-import { inconsistencies } from "../../support/stores.ts";
-import { Sites } from "./sites.ts";
+import { SIBLINGS_MAX } from "../../../../lib/core/data/codec.ts";
+import { Context } from "../../../../lib/core/data/context.ts";
+import { MERGED_BYTES_MAX } from "../../../../lib/core/store/capacity.ts";
+import { compared } from "../../../support/explained.ts";
+import { inconsistencies } from "../../../support/stores.ts";
+import { Sites } from "../sites.ts";
 
 const MINUTE_MS = 60_000;
 
