@@ -19,7 +19,6 @@ import type { Operation } from "../../cluster/replica/replica.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world/world.ts";
 import { holdersOf, isOfExpiringCollection, type Machine } from "./expiring-collections.ts";
-import { awaitsLostMember } from "./lifetimes.ts";
 import { isSliding } from "./sliding-ttls.ts";
 import { isOfStream } from "./stream-records.ts";
 
@@ -115,10 +114,11 @@ export function checkNoLeftovers(world: World, machines: readonly Machine[]): vo
     ({ running }) => running!.node.primary?.route === "here" && running!.kv.stores.storeOf(KEY).quarantine.hasLostMembers(KEY),
   );
   const isGuessing = machines.every(({ running }) => running!.clock.time.isGuessed) && machines.some(({ clock }) => clock.offsetMs !== 0);
-  const isHeld = machines.some(({ running }) => awaitsLostMember(running!.node.replica, machines));
   for (const { name, store } of holdersOf(world, machines, KEY)) {
     const isEmpty = dotsByMember(store)?.every((dots) => dots === "") === true;
-    const excuse = awaitsMembers ? "only-copy-lost" : isGuessing || isHeld ? "removal-waits" : undefined;
+    // Zeros are swept like expired values, which `checkSwept` judges: they wait for lost members, and an hour for their writer.
+    const hasZeros = isEmpty && NAMES.some((member) => store.read(memberKey(KEY, "zset", member)).length > 0);
+    const excuse = awaitsMembers ? "only-copy-lost" : isGuessing || hasZeros ? "removal-waits" : undefined;
     if (
       isEmpty &&
       world.shares.judges("leftover-kept", excuse) &&
