@@ -7,9 +7,11 @@ import { plain } from "./compare.ts";
 import { readFences } from "./lesson.ts";
 
 export async function checkFirstExample(t: ExecutionContext, clone: Clone): Promise<void> {
-  const [example] = blocksIn("Write, read and compare", clone);
+  const [split, healed] = blocksIn("Write on both sides of a split", clone);
   await waitForLine(clone.open("npm start"), "nodes are up");
-  await checkBlock(t, clone, example!);
+  await checkBlock(t, clone, split!);
+  await clone.run(`sh examples/same-hash.sh ${clone.firstPort} ${clone.firstPort + 2}`);
+  await checkBlock(t, clone, healed!);
 }
 
 /** `setup`: a shell command that runs first. The variables that it sets stay. */
@@ -28,7 +30,7 @@ export async function checkSession(t: ExecutionContext, clone: Clone, setup = ""
 
 /** The code blocks of a section, with the ports of this run. */
 function blocksIn(section: string, { firstPort }: Clone): string[][] {
-  const text = readFileSync("README.md", "utf8").replace(/\b[89]00([123])\b/g, (_, node: string) => String(firstPort + Number(node) - 1));
+  const text = readFileSync("README.md", "utf8").replace(/\b[89]00([0-3])\b/g, (_, node: string) => String(firstPort + Number(node) - 1));
   return readFences(text.split("\n"), section).map(({ lines }) => [...lines]);
 }
 
