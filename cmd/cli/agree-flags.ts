@@ -9,10 +9,11 @@ export const AGREE_ARGS = {
   agree: {
     type: "string",
     valueHint: "[URL,URL]",
+    isValueOptional: true,
     description:
       "Keeps the keys under --merge PREFIX=agreed in etcd, which makes them linearizable. Without a value the node runs its own etcd member. With URLs it uses an existing cluster.",
   },
-  etcd: { type: "string", valueHint: "FILE", description: "The etcd program for --agree. Default: etcd on PATH." },
+  etcd: { type: "string", valueHint: "FILE", isPath: true, description: "The etcd program for --agree. Default: etcd on PATH." },
   "agree-listen": {
     type: "string",
     valueHint: "10.0.0.1:18001",
@@ -34,10 +35,20 @@ export const AGREE_ARGS = {
     description: "After a majority of etcd members is lost for good: starts a new group from this node's copy. Use it on one node only.",
   },
   "agree-namespace": { type: "string", valueHint: "concord/", description: "The start of Concord's keys in the cluster in --agree=URL." },
-  "agree-ca": { type: "string", valueHint: "etcd-ca.crt", description: "The CA certificate of the cluster in --agree=URL." },
-  "agree-cert": { type: "string", valueHint: "client.crt", description: "A client certificate for the cluster in --agree=URL." },
-  "agree-key": { type: "string", valueHint: "client.key", description: "That certificate's private key." },
-  "agree-login-file": { type: "string", valueHint: "FILE", description: "File with USER:PASSWORD for the cluster in --agree=URL." },
+  "agree-ca": { type: "string", valueHint: "etcd-ca.crt", isPath: true, description: "The CA certificate of the cluster in --agree=URL." },
+  "agree-cert": {
+    type: "string",
+    valueHint: "client.crt",
+    isPath: true,
+    description: "A client certificate for the cluster in --agree=URL.",
+  },
+  "agree-key": { type: "string", valueHint: "client.key", isPath: true, description: "That certificate's private key." },
+  "agree-login-file": {
+    type: "string",
+    valueHint: "FILE",
+    isPath: true,
+    description: "File with USER:PASSWORD for the cluster in --agree=URL.",
+  },
 } as const;
 
 /** The largest size that etcd recommends. */

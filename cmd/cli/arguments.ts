@@ -10,8 +10,16 @@ import { EXIT, Failure, usageFailure } from "./exit.ts";
 import { suggest } from "../../lib/runtime/suggest.ts";
 import { shellWord } from "./terminal.ts";
 
+/** citty's definition of a flag, and what citty cannot express. */
+type FlagDef = ArgDef & {
+  /** The value names a file or a folder. It is checked for slips, and a leading `~` is expanded. */
+  readonly isPath?: boolean;
+  /** The flag may stand alone, and then has the value "true". */
+  readonly isValueOptional?: boolean;
+};
+
 export interface ArgumentRules {
-  readonly args: ArgsDef;
+  readonly args: Readonly<Record<string, FlagDef>>;
   /** Flags that may be repeated. Their values are joined with commas. */
   readonly lists?: readonly string[] | undefined;
 }
@@ -44,16 +52,25 @@ export function checkFlags(argv: readonly string[], { args, lists = [] }: Argume
     const name = isNegated ? written.slice(3) : written;
     if (!known.includes(name)) throw usageFailure(unknownFlag(spelling, written, known));
     const arg = args[name]!;
-    const isBoolean = arg.type === "boolean";
-    // A hint in brackets marks an optional value. Only a URL may follow without `=`.
-    const isBare = isBoolean || (arg.valueHint?.startsWith("[") === true && !/^\w+:\/\//.test(rest[0] ?? ""));
-    const value = attached ?? (isBare ? "true" : known.includes(FLAG.exec(rest[0] ?? "")?.[2] ?? "") ? undefined : rest.shift());
-    if (value === undefined) throw usageFailure(`--${name} needs a value, such as ${exampleOf(name, arg)}`);
+    const value = attached ?? takeValue(name, arg, rest, known);
     if (typed.has(name) && !lists.includes(name)) throw usageFailure(`--${name} is given twice`);
     const checked = checkValue(`--${name}`, arg, value);
-    typed.set(name, typed.has(name) ? `${typed.get(name)},${checked}` : String(isNegated ? !checked : checked));
+    if (typed.has(name)) typed.set(name, `${typed.get(name)},${checked}`);
+    else typed.set(name, String(isNegated ? !checked : checked));
   }
   return { rawArgs: [...Array.from(typed, ([name, value]) => `--${name}=${value}`), "--", ...positionals, ...rest], typed };
+}
+
+/** The value of a flag without `=`. If that is the next word, it is removed from `rest`. */
+function takeValue(name: string, arg: FlagDef, rest: string[], known: readonly string[]): string {
+  const next = rest[0];
+  if (arg.type === "boolean") return "true";
+  // Only a URL can follow as an optional value. Any other word may be a positional.
+  if (arg.isValueOptional === true && !/^\w+:\/\//.test(next ?? "")) return "true";
+  if (next === undefined || known.includes(FLAG.exec(next)?.[2] ?? ""))
+    throw usageFailure(`--${name} needs a value, such as ${exampleOf(name, arg)}`);
+  rest.shift();
+  return next;
 }
 
 /** npm keeps the flag of `npm start --primary` for itself, and leaves only a variable. Ignoring that would start the wrong mode. */
@@ -64,15 +81,13 @@ export function checkNpmFlags(command: string, args: ArgsDef, typed: Checked["ty
     // Many .npmrc files have a timeout in milliseconds.
     if (!value || typed.has(flag) || (flag === "timeout" && Number(value) >= 1_000)) return [];
     if (value !== "true") return shellWord(`--${flag}=${value}`);
-    return args[flag]!.type === "boolean" || args[flag]!.valueHint?.startsWith("[") === true ? `--${flag}` : `--${flag}=VALUE`;
+    const { type, isValueOptional = false }: FlagDef = args[flag]!;
+    return type === "boolean" || isValueOptional ? `--${flag}` : `--${flag}=VALUE`;
   });
   if (kept.length === 0) return;
   const script = env["npm_lifecycle_event"] === "start" ? "start" : `run ${env["npm_lifecycle_event"]}`;
   throw new Failure(EXIT.usage, `npm passes on only the flags after --, so run: npm ${script} -- ${kept.join(" ")}`);
 }
-
-/** Value hints that mark a flag as a path. */
-const PATH_HINT = /^(?:DIR|FILE)$|\.(?:crt|key)$/;
 
 /** What a word processor makes of the quotes around a value. */
 const CURLY_QUOTE = /^[“”„‘’‚«»]|[“”«»]$/;
@@ -87,13 +102,13 @@ const STRAYS = [
 ];
 
 /** `source`: the flag or the variable that the value came from. */
-export function checkValue(source: string, { type, valueHint = "" }: ArgDef, value: string): string | boolean {
+export function checkValue(source: string, { type, isPath = false }: FlagDef, value: string): string | boolean {
   if (type === "boolean") {
     if (/^(?:true|1|yes|on)$/i.test(value)) return true;
     if (/^(?:false|0|no|off)$/i.test(value)) return false;
     throw usageFailure(`${source} must be true or false, not ${JSON.stringify(value)}`);
   }
-  const [isPath, isVariable] = [PATH_HINT.test(valueHint), !source.startsWith("--")];
+  const isVariable = !source.startsWith("--");
   if ((isPath || isVariable) && CURLY_QUOTE.test(value)) throw usageFailure(`${source} is in curly quotes; write straight ones, or none`);
   if (isVariable && /CONCORD_\w+=/.test(value)) throw usageFailure(`${source} runs into another setting; put each on its own line`);
   if (!isPath) return value;

@@ -14,10 +14,11 @@ export const CLIENT_FLAGS = {
     default: "http://127.0.0.1:8001",
     description: "The node to connect to.",
   },
-  "token-file": { type: "string", valueHint: "FILE", description: "File with the access token. The first one is used." },
+  "token-file": { type: "string", valueHint: "FILE", isPath: true, description: "File with the access token. The first one is used." },
   "tls-ca": {
     type: "string",
     valueHint: "ca.crt",
+    isPath: true,
     description: "CA certificate for an https:// node. Default: the CAs built into Node.js.",
   },
 } as const;

@@ -7,6 +7,7 @@ export const PRIMARY_ARGS = {
   primary: {
     type: "string",
     valueHint: "[NAME]",
+    isValueOptional: true,
     description:
       "Has one node decide all requests, so that the cluster behaves as one server. NAME is the master's name for Redis Sentinel clients, mymaster if it is left out. The data folder keeps the flag, and --primary=false drops it.",
   },

@@ -27,7 +27,7 @@ export const backup = createCommand({
   ],
   args: {
     file: { type: "positional", required: true, description: "The file to create, which must not exist, or - for standard output." },
-    data: { type: "string", valueHint: "DIR", description: "Reads this folder of a stopped node, instead of asking --node." },
+    data: { type: "string", valueHint: "DIR", isPath: true, description: "Reads this folder of a stopped node, instead of asking --node." },
     json: { type: "boolean", description: "Prints the result as JSON." },
     ...CLIENT_FLAGS,
   },

@@ -26,8 +26,7 @@ import type { BackupReport } from "../../lib/storage/backup/contents.ts";
 import { restoreBackup, type RestoreOptions } from "../../lib/storage/backup/restore.ts";
 import { filesFailure, usageFailure } from "../cli/exit.ts";
 import type { Progress } from "./files/progress.ts";
-import { exportedLines, splitLines } from "./files/export-lines.ts";
-import { WAITING } from "./files/load-parts.ts";
+import { exportedLines, splitLines, WAITING } from "./files/export-lines.ts";
 import { createLoader, type Tally } from "./files/load.ts";
 import { Deadlines } from "./restore-deadlines.ts";
 

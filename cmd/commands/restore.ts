@@ -21,7 +21,13 @@ const args = {
     required: true,
     description: "A file written by concord backup or by a scheduled backup, - for standard input, or a damaged data folder.",
   },
-  data: { type: "string", required: true, valueHint: "DIR", description: "The folder to restore into. It must be new or empty." },
+  data: {
+    type: "string",
+    required: true,
+    valueHint: "DIR",
+    isPath: true,
+    description: "The folder to restore into. It must be new or empty.",
+  },
   share: {
     type: "string",
     valueHint: "2/5",

@@ -2,13 +2,14 @@
 import { homedir } from "node:os";
 import test from "ava";
 import type { ArgsDef } from "citty";
+import type { ArgumentRules } from "../../cmd/cli/arguments.ts";
 import { createCommand, type CommandOptions } from "../../cmd/cli/command.ts";
 import { unknownVariables } from "../../cmd/cli/environment.ts";
 import { usageFailure } from "../../cmd/cli/exit.ts";
 import { editDistance, suggest } from "../../lib/runtime/suggest.ts";
 import { runCommand } from "./terminal.ts";
 
-type Rules = Pick<CommandOptions<ArgsDef>, "args"> & Partial<CommandOptions<ArgsDef>>;
+type Rules = ArgumentRules & Partial<Omit<CommandOptions<ArgsDef>, "args">>;
 type Env = Readonly<Record<string, string>>;
 
 const serve: Rules = {
@@ -16,7 +17,7 @@ const serve: Rules = {
     port: { type: "string", valueHint: "8001", required: true },
     peers: { type: "string", valueHint: "URL" },
     pingfreq: { type: "string", valueHint: "10" },
-    data: { type: "string", valueHint: "DIR" },
+    data: { type: "string", valueHint: "DIR", isPath: true },
     memory: { type: "boolean" },
     file: { type: "positional", required: false },
   },

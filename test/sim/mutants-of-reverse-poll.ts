@@ -26,7 +26,7 @@ export const REVERSE_POLL_MUTANTS: readonly Mutant[] = [
   {
     name: "a spoke of a large star pings only its neighbours",
     file: "lib/cluster/membership/neighbours.ts",
-    find: "return this.isLarge && !this.isDependent && !this.#isHub;",
+    find: 'return this.isLarge && this.#role === "ordinary";',
     replace: "return this.isLarge;",
   },
   {

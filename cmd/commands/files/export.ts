@@ -7,11 +7,18 @@ import { databaseIn, SEVERAL_NODES, withFailoverClient } from "../../cli/client.
 import { createCommand } from "../../cli/command.ts";
 import { EXIT, usageFailure } from "../../cli/exit.ts";
 import { printableOutput } from "../../cli/terminal.ts";
-import { splitLines, exportedLines, type ExportedLines } from "./export-lines.ts";
-import { WAITING } from "./load-parts.ts";
+import {
+  exportedLines,
+  keysChangedMeanwhile,
+  keysHidingValues,
+  splitLines,
+  withoutLostKeys,
+  withoutPrefix,
+  type ExportedLines,
+} from "./export-lines.ts";
 import { createProgress, type Progress } from "./progress.ts";
 import { RedisWriter } from "./redis-writer.ts";
-import { namesStream, toFile, toOutput } from "./target.ts";
+import { namesStream, toFile, toOutput, type Target } from "./target.ts";
 
 const LOSSY_NAMES = [...Object.keys(LOSSY_FORMATS), "redis"].join(", ");
 
@@ -31,6 +38,7 @@ export const exportCommand = createCommand({
     out: {
       type: "string",
       valueHint: "FILE",
+      isPath: true,
       description: "Writes to this file instead of standard output (-). It appears only when it is complete, and keeps its owner and mode.",
     },
     format: { type: "string", valueHint: "csv", description: `${LOSSY_NAMES}, or lines, which is the default and keeps everything.` },
@@ -46,39 +54,21 @@ export const exportCommand = createCommand({
     ["concord export --format=redis | redis-cli --pipe", "into Redis"],
   ],
   async run({ prefix, database, out = "-", format = "lines", json, ...connection }, { stdout, stderr }) {
-    const stored = databasePrefix(databaseIn(database) ?? 0);
-    const isWhole = database === undefined && prefix === "";
     const writer = createWriter(json ? "json" : format, prefix, databaseIn(database));
     const progress = createProgress("export", stderr);
     const target = (await namesStream(out, stdout)) ? toOutput(printableOutput(stdout)) : await toFile(out);
-    let keys = 0;
-    let lost = 0;
-    const hiding = new Set<string>();
-    const changed: string[] = [];
-    let isUnconfirmed = false;
-    let others: number | undefined;
+    const job: ExportJob = {
+      databasePrefix: databasePrefix(databaseIn(database) ?? 0),
+      prefix,
+      isWhole: database === undefined && prefix === "",
+      showsTotal: stderr.isTTY === true,
+      writer,
+      target,
+      progress,
+    };
+    let gaps: Gaps;
     try {
-      await withFailoverClient(connection, async (client) => {
-        const total = stderr.isTTY === true ? await countKeys(client, stored + prefix) : undefined;
-        isUnconfirmed = (await client.store.status().catch(() => undefined))?.firstCopy === "unconfirmed";
-        await target.write(writer.begin);
-        for await (const received of linesUnder(
-          client,
-          [stored + prefix, ...(isWhole && writer.keepsDatabases ? [OTHER_DATABASES] : [])],
-          writer.takesParts === true,
-          progress,
-        )) {
-          const lines = withoutPrefix(withoutLostKeys(received), stored);
-          lost += received.count - lines.count;
-          for (const key of keysHidingValues(lines)) hiding.add(key);
-          changed.push(...keysChangedMeanwhile(lines));
-          await target.write(writer.add(lines));
-          progress.show("export", (keys += lines.count), total);
-        }
-        await target.write(writer.end(lost, isUnconfirmed));
-        others = isWhole && !writer.keepsDatabases ? await countKeys(client, OTHER_DATABASES) : 0;
-        if (others) progress.log(`warning: the databases 1 to 15 were left out (${others}); export each with --database`);
-      });
+      gaps = await withFailoverClient(connection, (client) => exportKeys(client, job));
       await target.finish();
     } catch (error) {
       await target.discard();
@@ -89,19 +79,78 @@ export const exportCommand = createCommand({
     const warnings = writer.warnings();
     for (const warning of warnings) progress.log(`warning: ${warning}`);
     if (warnings.length > 0) progress.log("an export without --format keeps everything");
-    if (hiding.size > 0) {
-      const which = `${hiding.size}, such as ${[...hiding][0]}`;
-      progress.log(`warning: keys with a conflict were exported without their hidden values (${which}); see concord conflicts`);
-    }
-    for (const key of changed)
-      progress.log(
-        `${key} may lack members: it is too large to read at once, and has changed meanwhile; pause its writers, or take a backup`,
-      );
-    if (isUnconfirmed) progress.log(`keys may be missing: ${UNCONFIRMED} (see concord doctor)`);
-    if (lost > 0) progress.log(`${lost} keys are missing: the node's disk lost them, and no peer has sent them yet (see concord status)`);
-    return lost + changed.length + hiding.size > 0 || isUnconfirmed || others || writer.hasLeftOut?.() === true ? EXIT.needsFix : EXIT.done;
+    const problems = describeGaps(gaps);
+    for (const problem of problems) progress.log(problem);
+    return problems.length > 0 || gaps.inOtherDatabases > 0 || writer.hasLeftOut?.() === true ? EXIT.needsFix : EXIT.done;
   },
 });
+
+interface ExportJob {
+  /** What the node puts before the keys of the chosen database. */
+  readonly databasePrefix: string;
+  readonly prefix: string;
+  /** No flag narrows the export. */
+  readonly isWhole: boolean;
+  readonly showsTotal: boolean;
+  readonly writer: Writer;
+  readonly target: Target;
+  readonly progress: Progress;
+}
+
+/** What an export lacks. Keys are JSON strings. */
+interface Gaps {
+  /** The number of keys that the node's disk has lost. */
+  lost: number;
+  /** The keys whose hidden values were left out. */
+  readonly hiding: Set<string>;
+  /** The collections that have changed while they were read in pieces. */
+  readonly changed: string[];
+  /** The node cannot tell whether it has all of the cluster's keys. */
+  readonly isUnconfirmed: boolean;
+  /** The number of keys in the databases that the format cannot hold. */
+  inOtherDatabases: number;
+}
+
+async function exportKeys(client: Client, job: ExportJob): Promise<Gaps> {
+  const { isWhole, writer, target, progress } = job;
+  const storedPrefix = job.databasePrefix + job.prefix;
+  const total = job.showsTotal ? await countKeys(client, storedPrefix) : undefined;
+  const status = await client.store.status().catch(() => undefined);
+  const gaps: Gaps = { lost: 0, hiding: new Set(), changed: [], isUnconfirmed: status?.firstCopy === "unconfirmed", inOtherDatabases: 0 };
+  let keys = 0;
+  await target.write(writer.begin);
+  for (const prefix of isWhole && writer.keepsDatabases ? [storedPrefix, OTHER_DATABASES] : [storedPrefix]) {
+    for await (const received of exportedLines(client, prefix, writer.takesParts === true, progress.logWait)) {
+      const lines = withoutPrefix(withoutLostKeys(received), job.databasePrefix);
+      gaps.lost += received.count - lines.count;
+      for (const key of keysHidingValues(lines)) gaps.hiding.add(key);
+      gaps.changed.push(...keysChangedMeanwhile(lines));
+      await target.write(writer.add(lines));
+      keys += lines.count;
+      progress.show("export", keys, total);
+    }
+  }
+  await target.write(writer.end(gaps.lost, gaps.isUnconfirmed));
+  if (isWhole && !writer.keepsDatabases) gaps.inOtherDatabases = (await countKeys(client, OTHER_DATABASES)) ?? 0;
+  if (gaps.inOtherDatabases > 0)
+    progress.log(`warning: the databases 1 to 15 were left out (${gaps.inOtherDatabases}); export each with --database`);
+  return gaps;
+}
+
+function describeGaps({ lost, hiding, changed, isUnconfirmed }: Gaps): string[] {
+  const problems: string[] = [];
+  if (hiding.size > 0) {
+    const which = `${hiding.size}, such as ${[...hiding][0]}`;
+    problems.push(`warning: keys with a conflict were exported without their hidden values (${which}); see concord conflicts`);
+  }
+  for (const key of changed)
+    problems.push(
+      `${key} may lack members: it is too large to read at once, and has changed meanwhile; pause its writers, or take a backup`,
+    );
+  if (isUnconfirmed) problems.push(`keys may be missing: ${UNCONFIRMED} (see concord doctor)`);
+  if (lost > 0) problems.push(`${lost} keys are missing: the node's disk lost them, and no peer has sent them yet (see concord status)`);
+  return problems;
+}
 
 interface Writer {
   /** Keys keep the prefix of their database, from which an import restores it. */
@@ -161,42 +210,6 @@ function createWriter(name: string, prefix: string, database: number | undefined
 
 function describeWarnings(warnings: LossyWriter["warnings"]): string[] {
   return [...warnings].map(([message, { count, key }]) => `${message} (${count}, such as ${JSON.stringify(key)})`);
-}
-
-async function* linesUnder(
-  client: Client,
-  prefixes: readonly string[],
-  inParts: boolean,
-  progress: Progress,
-): AsyncGenerator<ExportedLines> {
-  for (const prefix of prefixes) yield* exportedLines(client, prefix, inParts, progress.logWait);
-}
-
-/** Every line starts with its key, and a database's prefix has no character that JSON escapes. */
-function withoutPrefix(lines: ExportedLines, prefix: string): ExportedLines {
-  if (prefix === "") return lines;
-  const stripped = splitLines(lines.bytes).map((line) => `${line.replace(prefix, "")}\n`);
-  return { bytes: Buffer.from(stripped.join("")), count: lines.count };
-}
-
-/** As JSON strings. */
-function keysHidingValues({ bytes }: ExportedLines): string[] {
-  if (!bytes.includes('","hidden":')) return [];
-  return splitLines(bytes).flatMap((line) => /^\{"key":("(?:[^"\\]|\\.)*"),"hidden":/.exec(line)?.[1] ?? []);
-}
-
-/** As JSON strings. No value can end like this, because its own brace would follow. */
-function keysChangedMeanwhile({ bytes }: ExportedLines): string[] {
-  if (!bytes.includes(',"changed":true}\n')) return [];
-  return splitLines(bytes).flatMap((line) => (line.endsWith(',"changed":true}') ? /^\{"key":("(?:[^"\\]|\\.)*")/.exec(line)![1]! : []));
-}
-
-/** A node exports a key whose value it has lost as `{"key":…,"waiting":true}`. */
-function withoutLostKeys(lines: ExportedLines): ExportedLines {
-  if (!lines.bytes.includes('"waiting":true}\n')) return lines;
-  const all = splitLines(lines.bytes);
-  const kept = all.filter((line) => !WAITING.test(line));
-  return { bytes: Buffer.from(kept.map((line) => `${line}\n`).join("")), count: lines.count - (all.length - kept.length) };
 }
 
 async function countKeys(client: Client, prefix: string): Promise<number | undefined> {

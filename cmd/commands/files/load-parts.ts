@@ -1,11 +1,9 @@
 /** Imports a large collection in parts. The node checks all parts before the first is written, so that a refusal stores nothing. */
 import type { Parts } from "../../../lib/client/formats/collection-parts.ts";
+import { WAITING } from "./export-lines.ts";
 import type { ImportMode, ImportRequests } from "./requests.ts";
 
 export type LoadOutcome = "new" | "changed" | "equal" | "kept" | { readonly why: string };
-
-/** An exported key whose value was lost. */
-export const WAITING = /^\{"key":"(?:[^"\\]|\\.)*","waiting":true\}$/;
 
 const INTERRUPTED =
   "the key holds only the first parts of this collection, as an interrupted import leaves it; delete the key and try again";

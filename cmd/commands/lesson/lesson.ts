@@ -34,7 +34,7 @@ function withProgram(command: readonly string[]): Command {
     args: {
       number: { type: "positional", required: false, description: "The number of the lesson." },
       check: { type: "boolean", description: "Checks the exercises against the running nodes. Changes nothing." },
-      rule: { type: "string", valueHint: "FILE", default: "data/rule.ts", description: "For lesson 11: your merge rule." },
+      rule: { type: "string", valueHint: "FILE", isPath: true, default: "data/rule.ts", description: "For lesson 11: your merge rule." },
       step: { type: "string", valueHint: "1", description: "Checks your own node against this step of the course: 1 to 5, or all." },
       only: { type: "string", valueHint: "NAME", description: "With --step: runs only the checks with these names, separated by commas." },
       json: { type: "boolean", description: "With --step: prints the score and all results as one line of JSON." },

@@ -59,6 +59,7 @@ export const simulateCommand = createCommand({
     rule: {
       type: "string",
       valueHint: "FILE",
+      isPath: true,
       description: `Tests your own merge rule against ${SCHEDULES} schedules, instead of the store (lesson 11).`,
     },
   },

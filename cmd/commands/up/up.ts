@@ -46,6 +46,7 @@ const args = {
   data: {
     type: "string",
     valueHint: "DIR",
+    isPath: true,
     default: DATA_FOLDER,
     description: "The parent of the nodes' data folders. Created if missing.",
   },
@@ -73,6 +74,7 @@ const args = {
   voters: {
     ...PRIMARY_ARGS.voters,
     valueHint: "[node1,node2,node3]",
+    isValueOptional: true,
     description: "Has a majority of the nodes, or of the listed ones, elect the primary and hold each write, as in concord serve.",
   },
   "sentinel-port": {
@@ -90,6 +92,7 @@ const args = {
   "cluster-key-file": {
     type: "string",
     valueHint: "FILE",
+    isPath: true,
     description: "Signs the messages between nodes with this key, as in concord serve.",
   },
 } as const;

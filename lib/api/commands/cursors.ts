@@ -1,5 +1,5 @@
 /** SCAN cursors. Clients expect numbers, but the store resumes after a key, so the most recent cursors are mapped to keys. */
-import { isLinearizable } from "../../core/interface/remote.ts";
+import { isInEtcd } from "../../core/interface/remote.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import { CommandError } from "./reply.ts";
 
@@ -93,6 +93,6 @@ export class Cursors {
 }
 
 function scansAtOneNode({ isOneServer, sources, kv }: Keyspace, key: Buffer | undefined): boolean {
-  const isAgreed = key !== undefined && isLinearizable(sources.of(String(key)));
+  const isAgreed = key !== undefined && isInEtcd(sources.of(String(key)));
   return (isOneServer && !isAgreed) || kv.status().peers.length === 0;
 }

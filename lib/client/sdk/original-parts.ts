@@ -7,46 +7,66 @@ export const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** JavaScript holds every number of up to 15 digits. */
 const EXACT_CHARS_MAX = 15;
 
+/** The original spellings, by the text that each has after JavaScript has parsed and printed it. */
+type Spellings = ReadonlyMap<string, ReadonlySet<string>>;
+
 /**
- * Undoes what parsing has done to `before`, such as turning 1.0 into 1, and rounding 2^53 + 1. Unchanged properties and elements get their
- * old text back. So does a rounded number that has moved, or whose element has changed.
+ * Undoes what parsing has done to `before`. Unchanged properties and elements get their old text back. So does a rounded number that has
+ * moved, or whose element has changed. For example, an application changes only `n`:
+ *
+ *     before  {"id":9007199254740993,"price":1.0,"n":1}
+ *     after   {"id":9007199254740992,"price":1,"n":2}
+ *     result  {"id":9007199254740993,"price":1.0,"n":2}
  */
 export function withOriginalParts(before: string, after: string): string {
   if (reparsed(before) === before) return after;
-  const longNumbers = byReparsed(
-    before.match(STRING_OR_NUMBER)?.filter((token) => token[0] !== '"' && token.length > EXACT_CHARS_MAX) ?? [],
+  const tokens = before.match(STRING_OR_NUMBER) ?? [];
+  const longNumbers = byReparsed(tokens.filter((token) => token[0] !== '"' && token.length > EXACT_CHARS_MAX));
+  return restore(before.trim(), after, longNumbers);
+}
+
+/** `old`: the text that stood in the place of `text`, if any. */
+function restore(old: string | undefined, text: string, longNumbers: Spellings): string {
+  if (old !== undefined && reparsed(old) === text) return old;
+  if (old?.[0] === "{" && text[0] === "{") return restoreObject(old, text, longNumbers);
+  if (old?.[0] === "[" && text[0] === "[") return restoreArray(old, text, longNumbers);
+  return text.replace(STRING_OR_NUMBER, (token) => restoreNumber(token, longNumbers));
+}
+
+/** Pairs the properties by name. */
+function restoreObject(old: string, text: string, longNumbers: Spellings): string {
+  const oldProperties = propertiesIn(old);
+  const properties = Array.from(
+    propertiesIn(text),
+    ([name, part]) => `${JSON.stringify(name)}:${restore(oldProperties.get(name), part, longNumbers)}`,
   );
-  const restoreNumber = (token: string): string => {
-    const [original = token, other] = longNumbers.get(token) ?? [];
-    if (other === undefined) return original;
-    throw new ClientError(
-      "invalid",
-      `JavaScript cannot tell ${original} from ${other} in this value; connect with json: "text" to change it`,
-    );
-  };
-  const restore = (old: string | undefined, text: string): string => {
-    if (old !== undefined && reparsed(old) === text) return old;
-    if (old?.[0] === "{" && text[0] === "{") {
-      const properties = propertiesIn(old);
-      return `{${Array.from(propertiesIn(text), ([name, part]) => `${JSON.stringify(name)}:${restore(properties.get(name), part)}`).join(",")}}`;
-    }
-    if (old?.[0] !== "[" || text[0] !== "[") return text.replace(STRING_OR_NUMBER, restoreNumber);
-    const elements = byReparsed(slicesOf(old));
-    const restored = slicesOf(text).map((part) => {
-      const [equal, other] = elements.get(part) ?? [];
-      return restore(other === undefined ? equal : undefined, part);
-    });
-    return `[${restored.join(",")}]`;
-  };
-  return restore(before.trim(), after);
+  return `{${properties.join(",")}}`;
+}
+
+/** Pairs the elements by value, because they may have moved. An element that equals several old spellings gets none of them. */
+function restoreArray(old: string, text: string, longNumbers: Spellings): string {
+  const oldElements = byReparsed(slicesOf(old));
+  const elements = slicesOf(text).map((part) => {
+    const [equal, other] = oldElements.get(part) ?? [];
+    return restore(other === undefined ? equal : undefined, part, longNumbers);
+  });
+  return `[${elements.join(",")}]`;
+}
+
+function restoreNumber(token: string, longNumbers: Spellings): string {
+  const [original = token, other] = longNumbers.get(token) ?? [];
+  if (other === undefined) return original;
+  throw new ClientError(
+    "invalid",
+    `JavaScript cannot tell ${original} from ${other} in this value; connect with json: "text" to change it`,
+  );
 }
 
 function reparsed(json: string): string {
   return JSON.stringify(JSON.parse(json));
 }
 
-/** Groups the texts that JavaScript cannot tell apart. */
-function byReparsed(texts: readonly string[]): Map<string, Set<string>> {
+function byReparsed(texts: readonly string[]): Spellings {
   const groups = new Map<string, Set<string>>();
   for (const text of texts) groups.set(reparsed(text), (groups.get(reparsed(text)) ?? new Set<string>()).add(text));
   return groups;

@@ -37,9 +37,13 @@ export function neighboursOf(own: string, ids: readonly string[], count = Math.c
 }
 
 /**
- * This node's neighbours, as far as the network allows. A spoke cannot dial most of them, so it pings all its peers instead and tells them
- * that it depends on them. So does its hub, once most peers depend on it.
+ * - `ordinary`: in a large cluster, the node pings its neighbours, and the peers that depend on it.
+ * - `dependent`: it is a spoke, or has lost most of its neighbours. It pings all its peers, and tells them that it depends on them.
+ * - `hub`: most of its live peers depend on it, so it pings them all too.
  */
+type Role = "ordinary" | "dependent" | "hub";
+
+/** This node's neighbours, as far as the network allows. */
 export class Neighbourhood {
   readonly #membership: Membership;
   readonly #list: MemberList;
@@ -47,9 +51,8 @@ export class Neighbourhood {
   readonly #compute: (ids: readonly string[]) => Neighbours | undefined;
   /** Cached for the member list with this hash. */
   #ring: { readonly hash: string; readonly are: Neighbours | undefined } | undefined;
-  /** As of the last tick, like the next two. */
-  isDependent = false;
-  #isHub = false;
+  /** As of the last tick, like `#dependents`. */
+  #role: Role = "ordinary";
   #dependents: ReadonlySet<string> = new Set();
 
   constructor(membership: Membership, list: MemberList, relays: Relays, compute: (ids: readonly string[]) => Neighbours | undefined) {
@@ -66,7 +69,11 @@ export class Neighbourhood {
 
   /** Some peers get this node's writes only from others. */
   get isSparse(): boolean {
-    return this.isLarge && !this.isDependent && !this.#isHub;
+    return this.isLarge && this.#role === "ordinary";
+  }
+
+  get isDependent(): boolean {
+    return this.#role === "dependent";
   }
 
   /** A peer that is not on the member list yet is always pinged, to identify it. */
@@ -81,15 +88,24 @@ export class Neighbourhood {
   }
 
   update(): void {
-    const pinged = [...(this.#neighbours?.pinged ?? [])];
-    // A member without a peer entry is not pinged either: it has been silent for long, or another has its address.
-    const isLost = (id: string) =>
-      this.#relays.isRemote(id) || (this.#membership.findNode({ id, instance: "" })?.status ?? "dead") === "dead";
-    this.isDependent = this.isLarge && (this.#relays.isSpoke || 2 * pinged.filter(isLost).length > pinged.length);
-    const peers = this.isLarge ? this.#membership.peers() : [];
+    const neighbours = this.#neighbours;
+    const peers = neighbours === undefined ? [] : this.#membership.peers();
     const dependents = peers.filter((peer) => this.#relays.reportOf(peer)?.isDependent === true);
     this.#dependents = new Set(dependents.map(({ id }) => id));
-    this.#isHub = 2 * dependents.filter(({ isUp }) => isUp).length > peers.filter(({ isUp }) => isUp).length;
+    this.#role = neighbours === undefined ? "ordinary" : this.#roleAmong(neighbours, peers);
+  }
+
+  #roleAmong({ pinged }: Neighbours, peers: readonly Peer[]): Role {
+    if (this.#relays.isSpoke || holdsForMost([...pinged], (id) => this.#isLost(id))) return "dependent";
+    const live = peers.filter(({ isUp }) => isUp);
+    return holdsForMost(live, (peer) => this.#relays.reportOf(peer)?.isDependent === true) ? "hub" : "ordinary";
+  }
+
+  /** A member without a peer entry is lost too: it has been silent for long, or another has its address. */
+  #isLost(id: string): boolean {
+    if (this.#relays.isRemote(id)) return true;
+    const peer = this.#membership.findNode({ id, instance: "" });
+    return peer === undefined || peer.status === "dead";
   }
 
   get #neighbours(): Neighbours | undefined {
@@ -97,4 +113,8 @@ export class Neighbourhood {
     if (this.#ring?.hash !== hash) this.#ring = { hash, are: this.#compute(ids) };
     return this.#ring.are;
   }
+}
+
+function holdsForMost<T>(items: readonly T[], test: (item: T) => boolean): boolean {
+  return 2 * items.filter(test).length > items.length;
 }

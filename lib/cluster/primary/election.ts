@@ -213,7 +213,7 @@ export class Election {
       return [answer(ticket, new ConcordError("elsewhere", "this node is not the primary"))];
     const whyNot = to && this.#rules.whyIneligible(to.member.name);
     if (whyNot !== undefined) return [answer(ticket, new ConcordError("invalid", whyNot))];
-    this.#handover ??= new Handover(to, this.#deps.options.failoverMs, nowMs);
+    this.#handover ??= new Handover(to ?? "best-follower", this.#deps.options.failoverMs, nowMs);
     this.#handover.tickets.push(ticket);
     return [];
   }
@@ -366,10 +366,10 @@ export class Election {
   #successor(state: LeaderState, { reached, nowMs }: View): Reached | undefined {
     const priority = this.#priority(nowMs);
     if (this.#handover === undefined && priority > PRIORITY.last) return undefined;
-    const copies = reached.filter((peer) => state.confirmedBy(peer, nowMs) >= 0 && (this.#handover?.to ?? peer) === peer);
+    const copies = reached.filter((peer) => state.confirmedBy(peer, nowMs) >= 0 && (this.#handover?.isMeantFor(peer) ?? true));
     const best = bestOf(copies.map((peer) => ({ ...contenderOf(peer), peer })));
     if (best === undefined || (this.#handover === undefined && best.priority <= priority)) return undefined;
-    this.#handover ??= new Handover(undefined, this.#deps.options.failoverMs, nowMs);
+    this.#handover ??= new Handover("best-follower", this.#deps.options.failoverMs, nowMs);
     if (this.pauseClients()) return best.peer;
     this.#handover.postpone(nowMs);
     return undefined;

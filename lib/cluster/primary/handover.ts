@@ -6,8 +6,7 @@ import type { ElectionPeer } from "./peer.ts";
 import { PRIORITY } from "./ranking.ts";
 
 export class Handover {
-  /** Undefined for the best follower. */
-  readonly to: ElectionPeer | undefined;
+  readonly to: ElectionPeer | "best-follower";
   /** The requests that wait for the result. */
   readonly tickets: number[] = [];
   /** The process for which this node has resigned. */
@@ -18,11 +17,12 @@ export class Handover {
   readonly #declinesFromMs: number;
 
   /** The successor has one failover time to catch up, and one to wait for a silent peer. */
-  constructor(to: ElectionPeer | undefined, failoverMs: number, nowMs: number) {
+  constructor(to: ElectionPeer | "best-follower", failoverMs: number, nowMs: number) {
     this.to = to;
     this.#limitMs = 2 * failoverMs;
     this.#deadlineMs = nowMs + this.#limitMs;
-    this.#declinesFromMs = nowMs + (to?.voter === undefined ? 0 : failoverMs);
+    const isNamedVoter = to !== "best-follower" && to.voter !== undefined;
+    this.#declinesFromMs = isNamedVoter ? nowMs + failoverMs : nowMs;
   }
 
   /** The wait for this node's own clients is not the successor's time. */
@@ -33,17 +33,28 @@ export class Handover {
   /** Returns the replies once the handover has ended. `primary`: the node that serves now, if this node knows one. */
   review(primary: ElectionPeer | "self" | undefined, peers: readonly ElectionPeer[], nowMs: number): Output[] | undefined {
     const { to } = this;
-    const isAble = (peer: ElectionPeer): boolean =>
-      !peer.isAbsent(nowMs) && !(peer.isReached(nowMs) && peer.state.priority === PRIORITY.never && nowMs >= this.#declinesFromMs);
-    if (primary !== undefined && primary !== "self")
-      return this.#end(to === undefined || to === primary ? undefined : `${primary.member.name} has taken the role instead`);
-    if (!(to === undefined ? peers : [to]).some(isAble)) return this.#end(`${to?.member.name ?? "every other member"} is down or stopping`);
-    if (primary === "self" && this.successor !== NOBODY) return this.#end("the successor did not take it");
-    return nowMs >= this.#deadlineMs ? this.#end("the successor did not catch up in time") : undefined;
+    if (primary !== undefined && primary !== "self") {
+      if (this.isMeantFor(primary)) return this.tickets.map((ticket) => answer(ticket));
+      return this.#fail(`${primary.member.name} has taken the role instead`);
+    }
+    const candidates = to === "best-follower" ? peers : [to];
+    if (candidates.every((peer) => peer.isAbsent(nowMs) || this.#declines(peer, nowMs)))
+      return this.#fail(`${to === "best-follower" ? "every other member" : to.member.name} is down or stopping`);
+    if (primary === "self" && this.successor !== NOBODY) return this.#fail("the successor did not take it");
+    if (nowMs >= this.#deadlineMs) return this.#fail("the successor did not catch up in time");
+    return undefined;
   }
 
-  #end(why: string | undefined): Output[] {
-    const error = why === undefined ? undefined : new ConcordError("unavailable", `the role was not handed over: ${why}`);
+  isMeantFor(peer: ElectionPeer): boolean {
+    return this.to === "best-follower" || this.to === peer;
+  }
+
+  #declines(peer: ElectionPeer, nowMs: number): boolean {
+    return peer.isReached(nowMs) && peer.state.priority === PRIORITY.never && nowMs >= this.#declinesFromMs;
+  }
+
+  #fail(why: string): Output[] {
+    const error = new ConcordError("unavailable", `the role was not handed over: ${why}`);
     return this.tickets.map((ticket) => answer(ticket, error));
   }
 }

@@ -129,7 +129,8 @@ export interface RunOptions {
   readonly client: Requester;
 }
 
-export function isLinearizable(source: Source): boolean {
+/** Whether the source holds agreed keys. */
+export function isInEtcd(source: Source): boolean {
   return source.kind === "agreed";
 }
 

@@ -10,31 +10,53 @@ import { isElsewhere } from "./spread.ts";
  * with `unknown-outcome`, and a read with `elsewhere`. `keep` copies the parts of a result that later writes would change.
  */
 export function runConfirmed<T>(primary: Primary, isWrite: boolean, run: () => MaybePromise<T>, keep?: (result: T) => T): MaybePromise<T> {
-  const { depositions } = primary;
-  const confirm = (): Promise<void> | undefined => primary.confirmedSince(depositions);
-  const after = (confirmed: Promise<void>, hasWritten: boolean, next: () => T): Promise<T> =>
-    confirmed.then(next, (error: unknown) => Promise.reject(hasWritten ? (error as Error) : notPrimary()));
-  const onResult = (result: T): MaybePromise<T> => {
-    const confirmed = confirm();
-    if (confirmed === undefined) return result;
-    const kept = keep === undefined ? result : keep(result);
-    return after(confirmed, isWrite, () => kept);
-  };
-  const onError = (error: unknown): Promise<T> => {
-    const rethrow = (): never => {
-      throw error;
-    };
-    const confirmed = isElsewhere(error) || error instanceof OverBudgetError ? undefined : confirm();
-    const wasRefused = error instanceof ConcordError && error.code === "condition-failed";
-    return confirmed === undefined ? rethrow() : after(confirmed, isWrite && !wasRefused, rethrow);
-  };
+  const request = { primary, depositions: primary.depositions, isWrite };
   let result: MaybePromise<T>;
   try {
     result = run();
   } catch (error) {
-    return onError(error);
+    return confirmError(request, error);
   }
-  return result instanceof Promise ? result.then(onResult, onError) : onResult(result);
+  // No `await` here: a read that need not wait must return synchronously.
+  if (!(result instanceof Promise)) return confirmResult(request, result, keep);
+  return result.then(
+    (value) => confirmResult(request, value, keep),
+    (error: unknown) => confirmError(request, error),
+  );
+}
+
+interface RunningRequest {
+  readonly primary: Primary;
+  /** How often the node had been deposed when the request began. */
+  readonly depositions: number;
+  readonly isWrite: boolean;
+}
+
+function confirmResult<T>({ primary, depositions, isWrite }: RunningRequest, result: T, keep?: (result: T) => T): MaybePromise<T> {
+  const confirmed = primary.confirmedSince(depositions);
+  if (confirmed === undefined) return result;
+  return returnAfter(confirmed, isWrite, keep === undefined ? result : keep(result));
+}
+
+/** Throws `error`: at once, or from the returned promise. */
+function confirmError({ primary, depositions, isWrite }: RunningRequest, error: unknown): Promise<never> {
+  if (isElsewhere(error) || error instanceof OverBudgetError) throw error;
+  const confirmed = primary.confirmedSince(depositions);
+  if (confirmed === undefined) throw error;
+  const wasRefused = error instanceof ConcordError && error.code === "condition-failed";
+  return returnAfter(confirmed, isWrite && !wasRefused, undefined).then(() => {
+    throw error;
+  });
+}
+
+async function returnAfter<T>(confirmed: Promise<void>, hasWritten: boolean, result: T): Promise<T> {
+  try {
+    await confirmed;
+  } catch (error) {
+    // A request that has written nothing can safely run again on the next primary.
+    throw hasWritten ? error : notPrimary();
+  }
+  return result;
 }
 
 /**

@@ -8,7 +8,7 @@ import type { KvCountOptions, KvHolder, KvListing, KvListOptions, KvReceipt, KvV
 import { toKeyOperation, type KeyOperation, type LocalKv } from "../interface/operation.ts";
 import {
   andThen,
-  isLinearizable,
+  isInEtcd,
   type Gate,
   type KeyRouter,
   type KeyWatcher,
@@ -232,7 +232,7 @@ export class Keyspace {
         kv.watch(
           prefix,
           (event) => {
-            if (!isLinearizable(this.sources.of(event.key))) listener(event);
+            if (!isInEtcd(this.sources.of(event.key))) listener(event);
           },
           only,
         ),

@@ -1,14 +1,7 @@
 /** Lists and counts over all sources. If one source fails, the whole call fails, unless the caller can do without agreed keys. */
 import { ConcordError } from "../errors.ts";
 import type { KvCountOptions, KvListing, KvListOptions } from "../interface/kv.ts";
-import {
-  andThen,
-  isLinearizable,
-  type MaybePromise,
-  type RemoteListing,
-  type RemoteRangeOptions,
-  type Source,
-} from "../interface/remote.ts";
+import { andThen, isInEtcd, type MaybePromise, type RemoteListing, type RemoteRangeOptions, type Source } from "../interface/remote.ts";
 import { keepPage } from "./kept-pages.ts";
 import { mergePages, restOfPage } from "./merged-pages.ts";
 import type { Sources } from "./sources.ts";
@@ -31,7 +24,7 @@ export type OnUnavailable = (why: string) => void;
 
 /** Gives `empty` in place of a failure that `onUnavailable` accepts. */
 export function unlessUnavailable<T>(source: Source, result: MaybePromise<T>, empty: T, onUnavailable?: OnUnavailable): MaybePromise<T> {
-  if (onUnavailable === undefined || !isLinearizable(source)) return result;
+  if (onUnavailable === undefined || !isInEtcd(source)) return result;
   return Promise.resolve(result).catch((error: unknown) => {
     if (!(error instanceof ConcordError && error.code === "unavailable")) throw error;
     onUnavailable(error.message);
@@ -52,7 +45,7 @@ export function listAll(
     const listed = list(source);
     const page = listed instanceof Promise ? await listed : keepPage(listed);
     // A node that joins late may bring keys under an agreed prefix. Reads do not show them, so lists must not either.
-    return isLinearizable(source) ? page : { ...page, entries: page.entries.filter(({ key }) => !isLinearizable(sources.of(key))) };
+    return isInEtcd(source) ? page : { ...page, entries: page.entries.filter(({ key }) => !isInEtcd(sources.of(key))) };
   };
   return Promise.all(covering.map(pageOf)).then((pages) => {
     const revision = pages.find((page) => page.revision !== undefined)?.revision;
@@ -67,30 +60,40 @@ export interface PagerOptions extends KvListOptions {
   readonly more?: readonly Source[];
 }
 
+/** Where a pager stands. */
+interface PagerPosition {
+  readonly request: RemoteRangeOptions;
+  /** What each remote source gave for the last page. Merging has used only the start of it. */
+  readonly received: ReadonlyMap<Source, KvListing>;
+}
+
 /** Keeps what a source has sent beyond the page, instead of fetching it again. */
 export function createPager(sources: Sources, { atOneRevision = false, more, ...options }: PagerOptions): Pager {
-  let request: RemoteRangeOptions = options;
-  let fetched = new Map<Source, KvListing>();
+  let position: PagerPosition = { request: options, received: new Map() };
   return () => {
-    const earlier = fetched;
-    fetched = new Map();
-    const list: List = (source) => {
-      // The keys of this node change as partitions move, so they are always read anew.
-      if (source === sources.local) return source.list(request);
-      const last = earlier.get(source);
-      const rest = last && restOfPage(last, request.after!);
-      const isEnough = rest !== undefined && (rest.cursor === undefined || rest.entries.length * 2 > options.limit);
-      return Promise.resolve(isEnough ? rest : source.list(request)).then((page) => {
-        fetched.set(source, page);
-        return page;
-      });
+    const { request } = position;
+    const received = new Map<Source, KvListing>();
+    const listRemote = async (source: Source): Promise<RemoteListing> => {
+      const page = await (usableRest(position, source) ?? source.list(request));
+      received.set(source, page);
+      return page;
     };
+    // The keys of this node change as partitions move, so they are always read anew.
+    const list: List = (source) => (source === sources.local ? source.list(request) : listRemote(source));
     return andThen(listAll(sources, request, list, more), (page) => {
       const revision = atOneRevision ? (request.revision ?? page.revision) : undefined;
-      if (page.cursor !== undefined) request = { ...options, after: page.cursor, revision };
+      if (page.cursor !== undefined) position = { request: { ...options, after: page.cursor, revision }, received };
       return page;
     });
   };
+}
+
+/** The unused part of a source's last page, if it reaches the source's end or fills over half a page. */
+function usableRest({ request, received }: PagerPosition, source: Source): KvListing | undefined {
+  const last = received.get(source);
+  const rest = last && restOfPage(last, request.after!);
+  if (rest === undefined) return undefined;
+  return rest.cursor === undefined || rest.entries.length * 2 > request.limit ? rest : undefined;
 }
 
 export async function countAll(

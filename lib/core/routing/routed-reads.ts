@@ -1,6 +1,6 @@
 /** Fetches the keys of a request that are stored elsewhere, so that the request can then read all of its keys synchronously. */
 import type { Kv, KvValue } from "../interface/kv.ts";
-import { isLinearizable, type RemoteReadOptions, type Source } from "../interface/remote.ts";
+import { isInEtcd, type RemoteReadOptions, type Source } from "../interface/remote.ts";
 import type { Sources } from "./sources.ts";
 import { spread, throwIfFailed } from "./spread.ts";
 
@@ -52,7 +52,7 @@ export async function fetchKeys(kv: Kv | undefined, sources: Sources, keys: read
       return Promise.all(lagging.map(({ key, token }) => kv.refresh(key, { copies, token })));
     }
     // A call takes one token. A linearizable read includes every token anyway, so its keys can stay together.
-    if (isLinearizable(source) && keys.length > 1) return read(source, some);
+    if (isInEtcd(source) && keys.length > 1) return read(source, some);
     await Promise.all(some.flatMap((one) => (one.token === undefined ? [] : read(source, [one], one.token))));
     const others = some.filter(({ token }) => token === undefined);
     return read(source, others);

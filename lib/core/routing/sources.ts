@@ -1,6 +1,6 @@
 /** Finds the source of each key: the first router that claims the key decides, and all other keys are on this node. */
 import { ConcordError } from "../errors.ts";
-import { isLinearizable, type KeyRouter, type Source } from "../interface/remote.ts";
+import { isInEtcd, type KeyRouter, type Source } from "../interface/remote.ts";
 
 export class Sources {
   /** This node. */
@@ -41,8 +41,8 @@ export class Sources {
 
   /** Throws `cross-slot` if some of the keys are linearizable and others are not. */
   checkNotMixed(keys: readonly string[]): void {
-    const agreed = keys.findIndex((key) => isLinearizable(this.of(key)));
-    const other = agreed < 0 ? -1 : keys.findIndex((key) => !isLinearizable(this.of(key)));
+    const agreed = keys.findIndex((key) => isInEtcd(this.of(key)));
+    const other = agreed < 0 ? -1 : keys.findIndex((key) => !isInEtcd(this.of(key)));
     if (other < 0) return;
     const [one, two] = [agreed, other].map((at) => JSON.stringify(keys[at]));
     const message = `${one} is an agreed key and ${two} is not, so they cannot change together; use separate requests`;

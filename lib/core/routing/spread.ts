@@ -1,6 +1,6 @@
 /** Divides a request among the sources of its keys, and follows keys that move while it runs. */
 import { ConcordError, type ErrorCode } from "../errors.ts";
-import { isLinearizable, type MaybePromise, type Source } from "../interface/remote.ts";
+import { isInEtcd, type MaybePromise, type Source } from "../interface/remote.ts";
 import { withStored } from "./bulk-write.ts";
 import type { Sources } from "./sources.ts";
 
@@ -66,7 +66,7 @@ export async function spread<Item extends { readonly key: string }, Result>(
   const itemsAt = (positions: readonly number[]): Item[] => positions.map((at) => items[at]!);
 
   const sendShare = async ([source, share]: [Source, number[]]): Promise<Failure[]> => {
-    const calls = isLinearizable(source) && !isLoose ? [share] : cutToLimits(source, share, (at) => bytesOf(items[at]!));
+    const calls = isInEtcd(source) && !isLoose ? [share] : cutToLimits(source, share, (at) => bytesOf(items[at]!));
     for (const [call, positions] of calls.entries()) {
       try {
         parts.done.push({ positions, result: await send(source, itemsAt(positions)) });

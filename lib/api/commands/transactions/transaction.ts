@@ -3,7 +3,7 @@
  * show a part of it.
  */
 import type { ChangeTracker } from "../../../core/interface/operation.ts";
-import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
+import { isInEtcd, type Source } from "../../../core/interface/remote.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { spread, throwIfFailed } from "../../../core/routing/spread.ts";
 import { keysOf, ONE_KEY, type Command, type Queued, type CommandContext } from "../command.ts";
@@ -110,7 +110,7 @@ export class Transaction {
           throw new CommandError(`ERR a connection can watch ${WATCHED_MAX} keys at most`, "write-size");
         watched.tags.set(name, value?.tag);
         // Neither a string's tag nor a revision of etcd ever returns.
-        if (value !== undefined && (values.kindOf(name, value) === "string" || isLinearizable(keyspace.sources.of(name)))) continue;
+        if (value !== undefined && (values.kindOf(name, value) === "string" || isInEtcd(keyspace.sources.of(name)))) continue;
         if (isLocal) {
           watched.tracker.add(name);
           watched.notes.set(name, WATCHED_HERE);

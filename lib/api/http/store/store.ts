@@ -9,7 +9,7 @@ import { inPair, parsePair } from "../../../core/json/json.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import type { KvWriteOptions } from "../../../core/interface/kv.ts";
 import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
-import { isLinearizable } from "../../../core/interface/remote.ts";
+import { isInEtcd } from "../../../core/interface/remote.ts";
 import { BulkWrite, withStored } from "../../../core/routing/bulk-write.ts";
 import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing/keyspace.ts";
 import { namedHandlers, type HttpContext } from "../io/context.ts";
@@ -98,7 +98,7 @@ export function createStoreRoutes(store: Store, hash: () => string | Promise<str
       const typed = operations.findIndex((one) => !isPlain(one));
       if (typed >= 0) throw new HttpError(422, inPair(COUNTS_TWICE, typed, operations[typed]!.key));
       // A peer sends its old copies again and again, which would undo agreed writes.
-      const taken = operations.filter(isPlain).filter(({ key }) => !isLinearizable(keyspace.sources.of(key)));
+      const taken = operations.filter(isPlain).filter(({ key }) => !isInEtcd(keyspace.sources.of(key)));
       await takePairs(taken);
       return json(c, {
         message: "Key-value pair replicated successfully",

@@ -7,7 +7,7 @@ import { splitDatabase } from "../../../core/data/reserved-keys.ts";
 import { FENCE_TICKS } from "../../../core/data/time.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
-import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
+import { isInEtcd, type Source } from "../../../core/interface/remote.ts";
 import type { Requester } from "../../../core/interface/requester.ts";
 import { followMoves } from "../../../core/routing/spread.ts";
 import { HttpError } from "../../../net/http/errors.ts";
@@ -79,7 +79,7 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
 /** Throws HttpError if two nodes could both grant this lock. With a primary that takes a network split without voters. */
 function storeOf({ keyspace, members, policies }: OperationDeps, stored: string): Source {
   const source = keyspace.sources.of(stored);
-  if (isLinearizable(source) || keyspace.isOneServer || members.list().members.length <= 1) return source;
+  if (isInEtcd(source) || keyspace.isOneServer || members.list().members.length <= 1) return source;
   const { key } = splitDatabase(stored);
   const agreed = policies.rules.find(({ policy }) => policy === "agreed")?.prefix;
   const flags = `start all nodes with --agree --merge='${/^.*?[:/]/.exec(key)?.[0] ?? key}=agreed'`;

@@ -1,7 +1,7 @@
 /** GET and POST /v1/collections/<key>: reads the members of a hash, set, sorted set, list or stream in pages, and changes some of them. */
 import * as v from "valibot";
 import { COLLECTION_TYPES } from "../../../../core/interface/collections.ts";
-import { isLinearizable } from "../../../../core/interface/remote.ts";
+import { isInEtcd } from "../../../../core/interface/remote.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import {
   CHANGE_MEMBERS,
@@ -159,7 +159,7 @@ export function createChangeMembers({ commands, bodies, members }: OperationDeps
       const stored = storedKey(query.db, key);
       const nodes = members.list().members.length;
       // etcd has stored a write on a majority when it answers.
-      const copies = isLinearizable(commands.keyspace.sources.of(stored)) ? 1 : query.w;
+      const copies = isInEtcd(commands.keyspace.sources.of(stored)) ? 1 : query.w;
       if (copies > nodes) throw new HttpError(400, `w is ${copies}, but this node knows of only ${nodes}`, { field: "w" });
       const isEdit = request.expect !== undefined || request.set.some((member) => "format" in member || "expiresWith" in member);
       // An edit, a removal, or a change of a list's element acts on the members that the holder has. The check merges them from a quorum.
