@@ -102,7 +102,7 @@ const layers = {
       "lib/core/durations.ts",
       "lib/core/json/json-slices.ts",
       ...["error", "node-request", "signals", "watch"].map((name) => `lib/client/sdk/${name}.ts`),
-      ...["voters", "status", "problems"].map((name) => `lib/core/interface/${name}.ts`),
+      ...["voters", "status", "problems", "node-report"].map((name) => `lib/core/interface/${name}.ts`),
     ],
   },
   server: {
@@ -139,6 +139,7 @@ const layers = {
       ...["lib/runtime/log-queue.ts", "lib/api/commands/key-patterns.ts"],
       ...["lib/core/collections/groups/json.ts", "lib/core/collections/groups/group-members.ts", "lib/core/collections/stream-records.ts"],
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
+      ...["lib/core/interface/status.ts", "lib/core/interface/voters.ts"],
       ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
       ...["lib/core/data/binary-keys.ts", "lib/core/collections/stream-records.ts", "lib/core/json/json-parts.ts"],
       "lib/core/json/json-slices.ts",

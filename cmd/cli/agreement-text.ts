@@ -1,6 +1,6 @@
 /** The etcd group in the output of `concord status` and `concord doctor`. */
 import { groupSummary, memberState } from "../../lib/client/doctor/verdict.ts";
-import type { AgreementView } from "../../lib/client/doctor/cluster-status.ts";
+import type { AgreementView } from "../../lib/core/interface/status.ts";
 import { printable, table, type Paint } from "./terminal.ts";
 
 /** Starts with an empty line. Empty for a node without --agree. */

@@ -11,7 +11,7 @@ import {
   votersSummary,
   voterStates,
 } from "../../lib/client/doctor/voter-findings.ts";
-import type { VotersReport } from "../../lib/client/doctor/cluster-status.ts";
+import type { VotersStatus } from "../../lib/core/interface/voters.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
@@ -108,7 +108,7 @@ export function primaryRows({ primary, clock }: NodeReport, paint: Paint): strin
   ];
 }
 
-function voterRows(voters: VotersReport, report: NonNullable<NodeReport["primary"]>, paint: Paint): string[][] {
+function voterRows(voters: VotersStatus, report: NonNullable<NodeReport["primary"]>, paint: Paint): string[][] {
   const colour = voters.spare > 0 ? "green" : voters.spare === 0 ? "yellow" : "red";
   return [
     ["voters", escaped(voterStates(voters.members))],

@@ -3,6 +3,7 @@
  * change. An invalid file fails the startup. A file that becomes invalid later is logged once, and the previous contents stay in use.
  */
 import type { Socket } from "node:net";
+import type { PartStatus } from "../core/interface/node-report.ts";
 import { createAccess, type Access } from "../api/http/access.ts";
 import type { HttpServer } from "../net/listener/server.ts";
 import { readClusterKeys, type ClusterKeys } from "../net/auth/cluster-key.ts";
@@ -39,7 +40,7 @@ export interface NodeAccess {
   connecting(log: Log): ConnectionAccess | undefined;
   readonly refusalOf: Denials["refusalOf"];
   /** Fields for GET /status. */
-  about(): Readonly<Record<string, unknown>>;
+  about(): Pick<PartStatus, "access">;
   /** Starts reloading the files when they change. */
   follow(log: Log, server: Pick<HttpServer, "renew" | "abortResponses">, redis: { recheckTokens(): void }, user: CertificateUser): void;
   /** Problems that need the operator's attention. */

@@ -1,4 +1,5 @@
 /** The parts of a running node. Each says what it adds to routing, monitoring and shutdown, so nobody has to ask which modes are on. */
+import type { PartStatus } from "../core/interface/node-report.ts";
 import type { CommandRunner } from "../api/commands/runner.ts";
 import type { ReplicaEvent } from "../core/interface/output.ts";
 import type { KeyRouter } from "../core/interface/remote.ts";
@@ -20,8 +21,8 @@ export interface NodePart {
   /** Whether clients cannot see this key in the node's own store. */
   hides?(key: string): boolean;
 
-  /** Fields for GET /status. */
-  about?(): object;
+  /** Fields for GET /status. A ring also replaces the totals of the own store by those of the cluster. */
+  about?(): PartStatus;
   readonly families?: readonly Family[];
   /** Problems that need an operator. */
   attention?(): readonly Attention[];
@@ -67,7 +68,7 @@ export class NodeParts {
     return this.#parts.some((part) => part.hides?.(key));
   }
 
-  about(): object {
+  about(): PartStatus {
     return Object.fromEntries(this.#parts.flatMap((part) => Object.entries(part.about?.() ?? {})));
   }
 

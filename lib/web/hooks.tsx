@@ -2,7 +2,7 @@
 import { createContext } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { jsonOf, type ApiClient, type ApiFailure } from "./request.ts";
-import type { NodeReport } from "../client/doctor/cluster-status.ts";
+import type { NodeReport } from "../core/interface/node-report.ts";
 import { mayDiscard } from "./unsaved.tsx";
 
 /** One client per node, if `concord up` serves the page. A node's own page can reach only that node. */

@@ -8,12 +8,18 @@ import { including } from "../support/explained.ts";
 const plain = { write: () => true };
 const coloured = { isTTY: true, hasColors: () => true, write: () => true };
 
+const slots = { open: 0, max: 10, refused: 0 };
+
 const report: NodeReport = {
   name: "node1",
   address: "http://localhost:8001",
   version: "1.2.3",
   uptimeMs: 61_000,
   ready: true,
+  ...{ attention: [], attentionCodes: [], keysHere: 12, valuesHere: 13, merge: [] },
+  ...{ redisClients: slots, httpConnections: slots, http2Requests: slots, watches: slots },
+  clock: { nowMs: 100_000, aheadMs: 0, peersAheadMs: {} },
+  requests: { reads: 0, writes: 0, refused: 0 },
   refused: { requests: {}, peers: {}, valuesKept: 0, valuesFarAhead: 0 },
   keys: 12,
   count: 13,

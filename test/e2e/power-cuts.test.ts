@@ -240,7 +240,7 @@ test.serial("containers that have joined under other names do not keep the time 
   }
   await cutPower([hub, container!], HOUR_MS, [0, 0]);
   await untilConfirmed([hub, container!]);
-  t.false((await hub.client.status()).clock!.isGuessed);
+  t.false((await hub.client.status()).clock.isGuessed);
   t.deepEqual(await errorsOf([hub, container!]), [0, 0]);
 });
 

@@ -1,7 +1,8 @@
 /** What doctor and the page say about clocks and the cluster time. */
 import test from "ava";
 import { timeFindings } from "../../lib/client/doctor/time-findings.ts";
-import type { ClusterNode, NodeReport } from "../../lib/client/doctor/cluster-status.ts";
+import type { ClusterNode } from "../../lib/client/doctor/cluster-status.ts";
+import type { NodeReport } from "../../lib/core/interface/node-report.ts";
 
 const NOW_MS = 1_800_000_000_000;
 const HOUR_MS = 3_600_000;

@@ -1,5 +1,5 @@
 /** The exercises of the lesson on the ring. They judge the layout as the queried node reports it. */
-import type { PartitionsReport } from "../../../lib/client/doctor/cluster-status.ts";
+import type { PartitionsStatus } from "../../../lib/core/interface/ring-status.ts";
 import type { ClusterView, Missing } from "./cluster-view.ts";
 import type { Exercise } from "./exercises.ts";
 
@@ -7,7 +7,7 @@ import type { Exercise } from "./exercises.ts";
 const KEYS = 100;
 
 /** The goal also needs all keys, and all copies of each. */
-function onRing(goal: string, judge: (ring: PartitionsReport, view: ClusterView) => Missing): Exercise {
+function onRing(goal: string, judge: (ring: PartitionsStatus, view: ClusterView) => Missing): Exercise {
   return {
     goal,
     async check(view) {

@@ -1,4 +1,5 @@
 /** Counts the refusals that Redis would not give. Applications have no code for those, and often drop the error together with the data. */
+import type { LimitReport } from "../../core/interface/node-report.ts";
 import type { Log } from "../../core/ports.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import { HOUR_MS } from "../../core/durations.ts";
@@ -45,8 +46,9 @@ export class Refusals {
     this.#log = log;
   }
 
-  ofLastHour(): LimitRefusals[] {
-    return this.byLimit.filter(({ last }) => last !== undefined && this.#nowMs() - last.atMs < HOUR_MS);
+  ofLastHour(): LimitReport[] {
+    const fromMs = this.#nowMs() - HOUR_MS;
+    return this.byLimit.flatMap(({ last, ...refusals }) => (last !== undefined && last.atMs > fromMs ? [{ ...refusals, last }] : []));
   }
 
   /** Takes any reply. Neither keys nor values reach the log or the status. */

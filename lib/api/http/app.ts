@@ -3,6 +3,7 @@
  * program (mounted.ts). Its routes come from the table in routes.ts.
  */
 import { randomBytes } from "node:crypto";
+import type { RejectedRequest, ServerStatus } from "../../core/interface/node-report.ts";
 import { PAGE_REQUESTER } from "../../core/interface/problems.ts";
 import type { Handler as HonoHandler, Hono } from "hono";
 import { KEY_BYTES_MAX } from "../../core/data/codec.ts";
@@ -53,7 +54,7 @@ export interface AppDeps extends Omit<OperationDeps, "bodies" | "partHooks"> {
   /** Undefined allows every request. */
   readonly access: Access | undefined;
   /** Extra fields for GET /status. */
-  readonly about: (withHistory?: boolean) => Readonly<Record<string, unknown>>;
+  readonly about: (withHistory?: boolean) => ServerStatus;
 }
 
 /** Client requests wait here until the node's first round of pings has finished. */
@@ -185,7 +186,7 @@ function bindRoutes(deps: AppDeps, bodies: Bodies, partHooks: PartHooks): (route
   let loading: Promise<Operations> | undefined;
   const load = async (): Promise<Operations> => {
     const { createOperations } = await import("./v1/operations.ts");
-    const document = { routes: ROUTES, version: String(about()["version"]), needsToken: deps.access?.needsToken === true };
+    const document = { routes: ROUTES, version: about().version, needsToken: deps.access?.needsToken === true };
     return (operations = createOperations({ ...deps, bodies, partHooks }, document));
   };
   const loadOnce = (): Promise<Operations> =>
@@ -217,15 +218,6 @@ function rejectUnrouted({ req: { method, path } }: HttpContext, { routesOfPath }
   if (routesOfPath.length === 0) throw new HttpError(404, `there is nothing at ${JSON.stringify(path)}`);
   const allow = routesOfPath.flatMap((one) => (one.method === "GET" ? ["GET", "HEAD"] : [one.method])).join(", ");
   throw new HttpError(405, `${method} is not allowed for ${path}; use ${allow}`, { headers: { allow } });
-}
-
-/** A rejected request about keys, as shown to the operator. */
-export interface RejectedRequest {
-  readonly status: number;
-  /** Method and path, as in the route table. */
-  readonly route: string;
-  readonly key: string | undefined;
-  readonly why: string;
 }
 
 const WHY_CHARS_MAX = 300;

@@ -1,4 +1,5 @@
 /** Routes for operators and monitoring: health checks, metrics, status, and maintenance of the data. */
+import type { NodeReport, ServerStatus } from "../../core/interface/node-report.ts";
 import type { Kv } from "../../core/interface/kv.ts";
 import type { NamedNode } from "../../core/interface/primary.ts";
 import { namedHandlers, type Handler, type HttpContext, type Middleware } from "./io/context.ts";
@@ -61,12 +62,7 @@ export function statusJson(c: HttpContext, status: object): Response {
   return json(c, JSON.stringify(status, withoutKeys));
 }
 
-export function createOperatorRoutes(
-  kv: Kv,
-  health: Health,
-  maintenance: Maintenance,
-  about: (withHistory?: boolean) => Readonly<Record<string, unknown>>,
-) {
+export function createOperatorRoutes(kv: Kv, health: Health, maintenance: Maintenance, about: (withHistory?: boolean) => ServerStatus) {
   return namedHandlers({
     alive,
 
@@ -85,7 +81,7 @@ export function createOperatorRoutes(
       return respond(c, text, 200, { "content-type": contentType });
     },
 
-    status: (c) => statusJson(c, { ...kv.status(), ...about(c.get("query").get("history") === "true") }),
+    status: (c) => statusJson(c, { ...kv.status(), ...about(c.get("query").get("history") === "true") } satisfies NodeReport),
 
     scrub: (c) => json(c, { scrub: kv.scrub() }, 202),
 

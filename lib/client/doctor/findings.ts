@@ -1,6 +1,7 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
 import type { DownCause } from "../../core/interface/problems.ts";
-import { attentionIn, causeOf, nameOf, type Cluster, type ClusterNode, type NodeReport, type SlotsReport } from "./cluster-status.ts";
+import { attentionIn, causeOf, nameOf, type Cluster, type ClusterNode } from "./cluster-status.ts";
+import type { NodeReport, SlotsView } from "../../core/interface/node-report.ts";
 import type { Finding } from "./finding.ts";
 import { layoutFindings } from "./layout-findings.ts";
 import { primariesIn, primaryFindings, twoPrimaries } from "./primary-findings.ts";
@@ -109,7 +110,7 @@ function slotFindings(name: string, status: NodeReport): Finding[] {
   ];
 }
 
-function slotFinding(name: string, kind: string, slots: SlotsReport | undefined, remedy: string): Finding[] {
+function slotFinding(name: string, kind: string, slots: SlotsView | undefined, remedy: string): Finding[] {
   if (slots === undefined) return [];
   const { open, max, refused = 0, refusedAgoMs = Infinity } = slots;
   const hasRefused = refusedAgoMs < DAY_MS / 24;

@@ -1,6 +1,6 @@
 /** Finds what is wrong with the placement of a ring's copies. `concord ring` shows the same findings as doctor and the page. */
-import type { RingZone, RingZones } from "../../core/interface/ring-status.ts";
-import type { Cluster, MoveReport } from "./cluster-status.ts";
+import type { RingZone, RingZones, RingMove } from "../../core/interface/ring-status.ts";
+import type { Cluster } from "./cluster-status.ts";
 import type { Finding } from "./finding.ts";
 import { listed, plural, rangesText } from "./wording.ts";
 
@@ -12,7 +12,7 @@ export function layoutFindings({ nodes }: Cluster): Finding[] {
   return [...stuckMoves(nodes.flatMap(({ status }) => status?.moves ?? [])), ...zoneFindings(partitions)];
 }
 
-export function stuckMoves(moves: readonly MoveReport[]): Finding[] {
+export function stuckMoves(moves: readonly RingMove[]): Finding[] {
   const arriving = moves.filter(({ way }) => way === "in");
   return [...new Set(arriving.flatMap(({ stuck }) => stuck ?? []))].map((why) => {
     const partitions = arriving.filter(({ stuck }) => stuck === why).map(({ partition }) => partition);

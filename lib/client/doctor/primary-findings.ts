@@ -1,5 +1,7 @@
 /** The primary in words, and what can be wrong with it. The page, `concord status`, `concord primary` and doctor share these texts. */
-import { nameOf, type Cluster, type ClusterNode, type PrimaryReport, type SplitReport } from "./cluster-status.ts";
+import { nameOf, type Cluster, type ClusterNode } from "./cluster-status.ts";
+import type { PrimaryReport } from "../../core/interface/node-report.ts";
+import type { Split } from "../../core/interface/primary.ts";
 import type { Finding } from "./finding.ts";
 import { voterFindings, votersInEffect } from "./voter-findings.ts";
 import { fineDurationText } from "../../core/durations.ts";
@@ -23,7 +25,7 @@ export function primarySummary(report: PrimaryReport): string {
   return `The primary is ${nameOf(primary)}, with a second copy${copies.length > 0 ? ` on ${listed(copies)}` : ""}.`;
 }
 
-export function splitText({ kept, yielded, fromMs, untilMs }: SplitReport, nowMs: number): string {
+export function splitText({ kept, yielded, fromMs, untilMs }: Split, nowMs: number): string {
   return `${kept} and ${yielded} from ${clockTime(fromMs, nowMs)} to ${clockTime(untilMs, nowMs)} (${fineDurationText(untilMs - fromMs)})`;
 }
 

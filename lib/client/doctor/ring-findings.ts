@@ -1,9 +1,9 @@
 /** Finds the partitions of a ring that are short of copies, as the queried node sees them. */
-import type { PartitionsReport } from "./cluster-status.ts";
+import type { PartitionsStatus } from "../../core/interface/ring-status.ts";
 import type { Finding } from "./finding.ts";
 import { plural, rangesText } from "./wording.ts";
 
-export function ringFindings(partitions: PartitionsReport | undefined): Finding[] {
+export function ringFindings(partitions: PartitionsStatus | undefined): Finding[] {
   if (partitions === undefined || partitions.nodes === 0) return [];
   const { total, copies, nodes, unavailable } = partitions;
   const short = partitions.short.filter((partition) => !unavailable.includes(partition));

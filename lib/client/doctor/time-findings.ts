@@ -1,5 +1,6 @@
 /** The problems of the cluster time and the clocks. No node knows which clock is right, so these only say how they differ. */
-import { causeOf, nameOf, type Cluster, type ClusterNode, type NodeReport } from "./cluster-status.ts";
+import { causeOf, nameOf, type Cluster, type ClusterNode } from "./cluster-status.ts";
+import type { NodeReport } from "../../core/interface/node-report.ts";
 import type { Finding } from "./finding.ts";
 import { isUp } from "./verdict.ts";
 import { fineDurationText, offsetText } from "../../core/durations.ts";

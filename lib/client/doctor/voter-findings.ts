@@ -1,6 +1,7 @@
 /** The voters in words, and what can be wrong with them. The page, `concord status`, `concord primary` and doctor share these texts. */
-import { strangerText, type VoterStatus } from "../../core/interface/voters.ts";
-import { nameOf, type Cluster, type PrimaryReport, type VotersReport } from "./cluster-status.ts";
+import { strangerText, type VoterStatus, type VotersStatus } from "../../core/interface/voters.ts";
+import { nameOf, type Cluster } from "./cluster-status.ts";
+import type { PrimaryReport } from "../../core/interface/node-report.ts";
 import type { Finding } from "./finding.ts";
 import { listed, sentence } from "./wording.ts";
 
@@ -9,7 +10,7 @@ export { strangerText };
 const STATES = { counts: "counts", joining: "is catching up", down: "is out of reach" };
 
 /** Undefined while the node works as with --primary alone, or waits for the first meeting of the voters. */
-export function votersInEffect(report: PrimaryReport | undefined): VotersReport | undefined {
+export function votersInEffect(report: PrimaryReport | undefined): VotersStatus | undefined {
   return report?.voters?.isInEffect === true ? report.voters : undefined;
 }
 
@@ -17,7 +18,7 @@ export function isUpToDate({ state, behind, isFull }: VoterStatus): boolean {
   return state === "counts" && behind === undefined && isFull !== true;
 }
 
-export function votersSummary({ members, needed, spare }: VotersReport, { whyCutOff }: Pick<PrimaryReport, "whyCutOff">): string {
+export function votersSummary({ members, needed, spare }: VotersStatus, { whyCutOff }: Pick<PrimaryReport, "whyCutOff">): string {
   const fit = members.filter(isUpToDate).length;
   const count = `${fit} of ${members.length} voters ${fit === 1 ? "is" : "are"} reachable and up to date`;
   if (fit < needed) return `${count}, but a majority needs ${needed}.`;
@@ -25,7 +26,7 @@ export function votersSummary({ members, needed, spare }: VotersReport, { whyCut
   return `${count}, so ${spare === 0 ? "no" : spare} more may fail.`;
 }
 
-export function voterStates(members: VotersReport["members"]): string {
+export function voterStates(members: VotersStatus["members"]): string {
   return members.map((voter) => `${voter.name} ${STATES[voter.state]}${troubleOf(voter)}`).join(", ");
 }
 
@@ -36,7 +37,7 @@ export function troubleOf({ behind, isFull }: VoterStatus): string {
   return troubles.length === 0 ? "" : ` (${troubles.join(", ")})`;
 }
 
-export function pendingText({ names, why }: NonNullable<VotersReport["pending"]>): string {
+export function pendingText({ names, why }: NonNullable<VotersStatus["pending"]>): string {
   return `--voters=${names.join()} is not in effect yet: ${why}.`;
 }
 
@@ -51,7 +52,7 @@ export function voterFindings(cluster: Cluster, report: PrimaryReport): Finding[
 
 export const NO_HISTORY_YET = "One history begins when all members run with --voters, and hold the same data.";
 
-function lateMerges({ hasOneHistory }: VotersReport): Finding[] {
+function lateMerges({ hasOneHistory }: VotersStatus): Finding[] {
   const text = `${NO_HISTORY_YET} This is expected during a rolling restart.`;
   return hasOneHistory !== false ? [] : [{ what: "A write without an answer may still merge late", isBad: false, text }];
 }
@@ -64,13 +65,13 @@ function strangers({ voters }: PrimaryReport): Finding[] {
   }));
 }
 
-function fullVoters({ members }: VotersReport): Finding[] {
+function fullVoters({ members }: VotersStatus): Finding[] {
   const text = "It stores no new values, so it falls behind. Free some space on its disk, or delete keys. It then catches up by itself.";
   return members.flatMap(({ name, isFull }) => (isFull === true ? { what: `The disk of ${name} is full`, isBad: true, text } : []));
 }
 
 /** If a majority of the voters refuses requests, none serves on the other side of a split. */
-function standstill({ nodes }: Cluster, { members, needed }: VotersReport): Finding[] {
+function standstill({ nodes }: Cluster, { members, needed }: VotersStatus): Finding[] {
   const reasons = members.flatMap(({ name }) => nodes.find((node) => node.name === name && node.status)?.status?.primary?.whyCutOff ?? []);
   return reasons.length < needed ? [] : [{ what: "The cluster has stopped", isBad: true, text: sentence(reasons[0]!) }];
 }
@@ -88,7 +89,7 @@ function cutOffNodes({ nodes }: Cluster): Finding[] {
   });
 }
 
-function marginFindings({ members, needed, spare }: VotersReport): Finding[] {
+function marginFindings({ members, needed, spare }: VotersStatus): Finding[] {
   const missing = members.filter((voter) => !isUpToDate(voter));
   if (missing.length > 0 && spare >= 0) {
     const some = missing.some(({ state }) => state !== "counts") ? "Not all voters count" : "Not all voters are up to date";

@@ -80,21 +80,23 @@ export interface RingMove {
 
 /** The fields that a partitioned node adds to GET /status. They are as fresh as the last pings. */
 export interface RingStatus {
-  readonly partitions: RingZones & {
-    readonly total: number;
-    readonly copies: number;
-    readonly version: number;
-    /** The number of nodes in the layout table. */
-    readonly nodes: number;
-    /** The partitions that serve clients on this node. */
-    readonly here: readonly number[];
-    /** The partitions with fewer complete copies in reach than the table assigns. */
-    readonly short: readonly number[];
-    /** Those of them with none. */
-    readonly unavailable: readonly number[];
-  };
+  readonly partitions: PartitionsStatus;
   /** The moves to and from this node. */
   readonly moves: readonly RingMove[];
+}
+
+export interface PartitionsStatus extends RingZones {
+  readonly total: number;
+  readonly copies: number;
+  readonly version: number;
+  /** The number of nodes in the layout table. */
+  readonly nodes: number;
+  /** The partitions that serve clients on this node. */
+  readonly here: readonly number[];
+  /** The partitions with fewer complete copies in reach than the table assigns. */
+  readonly short: readonly number[];
+  /** Those of them with none. */
+  readonly unavailable: readonly number[];
 }
 
 /** The body of GET /v1/ring/routes: where clients can send a request so that it is not forwarded. */

@@ -1,4 +1,5 @@
 /** How many clients a node takes (`--max-clients`), and how many it has. All its ports share these limits, and the open files. */
+import type { ClientKind, SlotsView } from "../../core/interface/node-report.ts";
 import { MEMORY_BYTES } from "../../runtime/memory.ts";
 import { connectionsMaxOf, RAISE_LIMIT, rarely, readOpenFilesMax } from "./open-files.ts";
 
@@ -13,13 +14,6 @@ const HTTP2_CONNECTIONS_MAX = Math.max(1_000, Math.floor(MEMORY_BYTES / (128 * 1
 
 /** The share of connections that stays free for peers, health checks and refusals. */
 const RESERVED_SHARE = 1 / 32;
-
-export interface SlotsView {
-  readonly open: number;
-  readonly max: number;
-  readonly refused: number;
-  readonly refusedAgoMs?: number | undefined;
-}
 
 /** Counts a refusal, and returns the reason for the client. */
 export type Refuse = () => string;
@@ -54,9 +48,6 @@ export class Slots {
     return { open: this.open, max: this.max, refused: this.#refused, refusedAgoMs };
   }
 }
-
-/** Named as in GET /status. */
-export type ClientKind = "redisClients" | "httpConnections" | "http2Requests" | "watches";
 
 export class Capacity {
   warn: (text: string) => void = () => undefined;

@@ -3,9 +3,9 @@
  * requests were served or rejected.
  *
  * The history is bounded and kept in memory only. Peers and repairs are recorded when they change. The request counters are sampled once a
- * minute.
+ * minute. Times are stored as monotonic time, and reported as cluster time.
  */
-import type { RejectedRequest } from "../../api/http/app.ts";
+import type { HistoryView, RejectedRequest, RepairCause, RequestCounts, SyncSpan } from "../../core/interface/node-report.ts";
 import { LATENCY_BOUNDS_S, type ClientRequests } from "../../net/listener/meter.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Clock } from "../../core/ports.ts";
@@ -20,23 +20,8 @@ const PEERS_MAX = 64;
 const REPAIRS_MAX = 100;
 const REJECTIONS_MAX = 20;
 
-/** How a peer's data compared with this node's. */
-type Agreement = "same" | "other" | "away" | "unknown";
-
-/** A span lasts until the next one starts. Times are stored as monotonic time and reported as cluster time. */
-interface Span {
+interface Minute extends RequestCounts {
   readonly fromMs: number;
-  readonly is: Agreement;
-}
-
-/**
- * Why a repair was needed. `start`: this node had just started. `away`: the two nodes had lost contact. `push`: a push was lost or late.
- */
-type Cause = { readonly cause: "start" | "push" } | { readonly cause: "away"; readonly awayMs: number };
-
-interface Minute extends Omit<ClientRequests, "buckets"> {
-  readonly fromMs: number;
-  readonly slowMs: number | undefined;
 }
 
 export interface History {
@@ -46,22 +31,22 @@ export interface History {
   onRefused(rejection: RejectedRequest): void;
   /** The 99th percentile of the latency in the current minute. Undefined without requests. */
   readonly slowMs: number | undefined;
-  view(membership: Pick<Membership, "find">): object;
+  view(membership: Pick<Membership, "find">): Omit<HistoryView, "popped" | "limits">;
 }
 
 /** `requests` returns the totals since startup. */
 export function createHistory(clock: Clock, requests: () => ClientRequests): History {
   const startedMs = clock.now().monotonicMs;
-  const spans = new BoundedMap<string, Span[]>(PEERS_MAX);
-  const repairs: (Cause & { readonly receipt: RepairReceipt; readonly endedMs: number })[] = [];
+  const spans = new BoundedMap<string, SyncSpan[]>(PEERS_MAX);
+  const repairs: (RepairCause & { readonly receipt: RepairReceipt; readonly endedMs: number })[] = [];
   /** The cause of each running repair, by peer. Recorded at the start, because a ping may mark the peer in sync before the repair ends. */
-  const causes = new Map<string, Cause>();
+  const causes = new Map<string, RepairCause>();
   const refusals: (RejectedRequest & { readonly fromMs: number })[] = [];
   const minutes: Minute[] = [];
   let before: ClientRequests = { reads: 0, writes: 0, refused: 0, buckets: [] };
   let minuteMs = startedMs;
 
-  const startSpan = (peer: string, is: Agreement): void => {
+  const startSpan = (peer: string, is: SyncSpan["is"]): void => {
     const { monotonicMs: fromMs } = clock.now();
     const all = spans.get(peer) ?? [];
     if (all.at(-1)?.is === is) return;
@@ -70,7 +55,7 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
     while (all.length > SPANS_MAX || (all.length > 1 && all[1]!.fromMs < fromMs - HOUR_MS)) all.shift();
     spans.set(peer, all);
   };
-  const causeOf = (peer: string): Cause => {
+  const causeOf = (peer: string): RepairCause => {
     const all = spans.get(peer) ?? [];
     const agreed = all.findLastIndex(({ is }) => is === "same");
     const away = all.findLastIndex(({ is }) => is === "away");
@@ -143,7 +128,7 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
   };
 }
 
-function since(now: ClientRequests, before: ClientRequests): Omit<Minute, "fromMs"> {
+function since(now: ClientRequests, before: ClientRequests): RequestCounts {
   const buckets = now.buckets.map((count, at) => count - (before.buckets[at] ?? 0));
   return {
     reads: now.reads - before.reads,

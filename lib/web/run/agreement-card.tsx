@@ -1,5 +1,6 @@
 /** A timeline for each peer that shows when it was in sync during the last hour. States differ in pattern as well as colour. */
-import { nameOf, type Cluster, type Span } from "../../client/doctor/cluster-status.ts";
+import { nameOf, type Cluster } from "../../client/doctor/cluster-status.ts";
+import type { SyncSpan } from "../../core/interface/node-report.ts";
 import { fineDurationText } from "../../core/durations.ts";
 import { clockTime } from "../../client/doctor/wording.ts";
 
@@ -61,7 +62,7 @@ export function AgreementCard({ cluster: { nodes, nowMs } }: { readonly cluster:
 }
 
 /** The latest changes as text, for screen readers. */
-function altTextOf(spans: readonly Span[], nowMs: number): string {
+function altTextOf(spans: readonly SyncSpan[], nowMs: number): string {
   const last = spans.slice(-4).filter(({ is }) => is !== "unknown");
   return last.map(({ fromMs, is }) => `${LABELS[is]} from ${clockTime(fromMs, nowMs)}`).join(", ");
 }

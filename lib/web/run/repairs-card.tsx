@@ -1,5 +1,6 @@
 /** Lists the repairs of the last hour on all nodes, with their causes. Running repairs come first. */
-import { nameOf, type Cluster, type Repair } from "../../client/doctor/cluster-status.ts";
+import { nameOf, type Cluster } from "../../client/doctor/cluster-status.ts";
+import type { PastRepair } from "../../core/interface/node-report.ts";
 import { fineDurationText } from "../../core/durations.ts";
 import { clockTime, count, size } from "../../client/doctor/wording.ts";
 
@@ -101,7 +102,7 @@ function rowsOf({ nodes, nowMs }: Cluster): Row[] {
   return [...running, ...ended];
 }
 
-function reasonOf({ cause, awayMs = 0 }: Repair): string {
+function reasonOf({ cause, awayMs = 0 }: PastRepair): string {
   if (cause === "away") return `the nodes were out of contact for ${fineDurationText(awayMs)}`;
   return cause === "start" ? "the node had just started" : "a push was lost or delayed";
 }

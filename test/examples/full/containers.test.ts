@@ -91,7 +91,7 @@ test("the page's commands start a ring of three, and a fourth node takes its sha
     const now = await fourth!.status();
     return now.partitions?.here.length === 48 && now.keys === 400 && now;
   });
-  t.true(...compared(status.keysHere!, "<", 400));
+  t.true(...compared(status.keysHere, "<", 400));
   const [, service = "", command = ""] = /exec (\S+) (.*)/.exec(commandWith(" exec "))!;
   const ring = await waitFor("the drops", async () => {
     const text = await shell(command, environmentOf(service, ports, home)).catch(unlessStalled);

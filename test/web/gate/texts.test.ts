@@ -12,7 +12,9 @@ import { fingerprintsOf } from "../../../lib/web/fingerprint.ts";
 import { findingsIn, suggestNewerEtcd } from "../../../lib/client/doctor/findings.ts";
 import { verdictOf } from "../../../lib/client/doctor/verdict.ts";
 import { suggestVoters } from "../../../lib/client/doctor/voter-findings.ts";
-import type { ClusterNode, NodeReport, PrimaryReport, VotersReport } from "../../../lib/client/doctor/cluster-status.ts";
+import type { ClusterNode } from "../../../lib/client/doctor/cluster-status.ts";
+import type { NodeReport, PrimaryReport } from "../../../lib/core/interface/node-report.ts";
+import type { VotersStatus } from "../../../lib/core/interface/voters.ts";
 import { compareKeys } from "../../../lib/web/format.ts";
 import { SEED, holds } from "../../support/property.ts";
 import { REFUSED, unreachable, type PeerProblem } from "../../../lib/core/interface/problems.ts";
@@ -204,7 +206,7 @@ const NOW_MS = Date.parse("2026-12-01T12:00:00");
 function node(name: string, about: Partial<ClusterNode> = {}, status: Partial<NodeReport> = {}): ClusterNode {
   const requests = { reads: 0, writes: 0, refused: 0 };
   const report = { name, address: `http://${name}`, hash: "h", keys: 1, count: 1, uptimeMs: 1e6, attention: [], requests, ...status };
-  return { name, address: `http://${name}`, state: "up", lagMs: 0, status: report, ...about };
+  return { name, address: `http://${name}`, state: "up", lagMs: 0, status: report as NodeReport, ...about };
 }
 
 test("the health summary describes availability and sync state", (t) => {
@@ -216,7 +218,7 @@ test("the health summary describes availability and sync state", (t) => {
   t.is(summaryOf(a, b, c), "All three nodes are up. They hold the same data.");
   t.is(summaryOf(a, b, node("c", { lagMs: 400 })), "All three nodes are up. They hold the same data.", "a write in flight");
   t.is(summaryOf(a, b, node("c", { lagMs: 14_000 })), "All three nodes are up. c has been out of sync with the others for 14 s.");
-  const repairing = { peer: "http://b", sinceMs: 0, entriesIn: 1, bytesIn: 1 };
+  const repairing = { peer: "http://b", kind: "delta", why: "", sinceMs: 0, entriesIn: 1, bytesIn: 1 } as const;
   const others = [node("b", { lagMs: 9_000 }), node("c", { lagMs: 14_000 })];
   t.is(
     summaryOf(node("a", { asked: true }, { repairing }), ...others),
@@ -234,7 +236,7 @@ test("findings include their cause, and serious ones come first", (t) => {
     node(
       "b",
       { lagMs: 5_000 },
-      { repairing: { peer: "http://a", sinceMs: 0, entriesIn: 41_200, bytesIn: 6.6e6, entriesExpected: 68_000 } },
+      { repairing: { peer: "http://a", kind: "delta", why: "", sinceMs: 0, entriesIn: 41_200, bytesIn: 6.6e6, entriesExpected: 68_000 } },
     ),
     node("c", { state: "down", sinceMs: NOW_MS - 1_000, why: "connection refused", cause: "connection-refused" }),
   ];
@@ -258,7 +260,7 @@ function withPrimary(name: string, primary: string | undefined, more: Partial<Pr
   const role = primary === undefined ? "searching" : primary === name ? "primary" : "follower";
   const known = primary === undefined ? undefined : { name: primary, address: `http://${primary}` };
   const report = { role, primary: known, term: 1, failoverMs: 3_000, hasSecondCopy: true, copies: ["b"], splits: [], ...more } as const;
-  return node(name, {}, { primary: report });
+  return node(name, {}, { primary: { name: "mymaster", reached: [], differing: [], ...report } });
 }
 
 const findingsOf = (...nodes: ClusterNode[]): string =>
@@ -285,10 +287,11 @@ test("the summary and the findings name the primary, and what is wrong with it",
   t.regex(merged, /^There were two primaries: a and b from 11:58:30 to 11:59:00 \(30 s\)\. Their writes were merged/);
 });
 
-function votersOf(...states: VotersReport["members"][number]["state"][]): VotersReport {
+function votersOf(...states: VotersStatus["members"][number]["state"][]): VotersStatus {
   const needed = Math.floor(states.length / 2) + 1;
   const members = states.map((state, at) => ({ name: "abcde"[at]!, state }));
-  return { isInEffect: true, members, needed, spare: states.filter((state) => state === "counts").length - needed };
+  const spare = states.filter((state) => state === "counts").length - needed;
+  return { isInEffect: true, members, needed, spare, hasOneHistory: true, discardedWrites: 0 };
 }
 
 test("with voters, a primary of an older term is no second primary, unless it has dropped the list", (t) => {
@@ -303,7 +306,7 @@ test("with voters, a primary of an older term is no second primary, unless it ha
 });
 
 test("the findings name voters that do not count, an even number, and a list that waits", (t) => {
-  const of = (voters: VotersReport): string => findingsOf(withPrimary("a", "a", { voters }));
+  const of = (voters: VotersStatus): string => findingsOf(withPrimary("a", "a", { voters }));
   t.regex(of(votersOf("counts", "counts", "joining")), /^! One more failure stops the cluster: c is catching up\./);
   t.regex(of(votersOf("counts", "counts", "counts", "counts", "down")), /^Not all voters count: e is out of reach\./);
   const lagging = { name: "c", state: "counts", behind: 500_000, isFull: true } as const;
@@ -357,7 +360,11 @@ test("voters are suggested from three nodes on, in an odd number", (t) => {
 
 test("pops from one queue are a finding only if several nodes serve them in the same period", (t) => {
   const popping = (name: string, key: string, fromMs: number, untilMs: number): ClusterNode =>
-    node(name, {}, { history: { fromMs: 0, peers: [], repairs: [], minutes: [], refusals: [], popped: [{ key, fromMs, untilMs }] } });
+    node(
+      name,
+      {},
+      { history: { fromMs: 0, peers: [], repairs: [], minutes: [], refusals: [], limits: [], popped: [{ key, fromMs, untilMs }] } },
+    );
   const a = popping("a", "jobs", 10, 20);
   t.regex(findingsOf(a, popping("b", "mail", 10, 20), popping("c", "jobs", 15, 30)), /^Workers pop .*: jobs on a and c\. .*--primary/);
   t.is(findingsOf(a, popping("b", "mail", 10, 20), popping("c", "jobs", 21, 30)), "");
