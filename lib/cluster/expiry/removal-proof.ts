@@ -11,7 +11,7 @@
  *                      existed when it died
  */
 import { deadlineKey } from "../../core/collections/entries.ts";
-import type { Lifetime } from "../../core/collections/renewals.ts";
+import type { Lifetime } from "../../core/data/causal-text.ts";
 import { MEMBERS } from "../../core/data/reserved-keys.ts";
 import { hashOfDots } from "../../core/data/condition.ts";
 import type { Dot } from "../../core/data/dot.ts";

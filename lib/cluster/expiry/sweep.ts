@@ -10,7 +10,7 @@
 import { createdMsOf, standingRenewals, termsIn } from "../../core/collections/deadline.ts";
 import { deadlineKey } from "../../core/collections/entries.ts";
 import { scoreChars, SCORE_BYTES } from "../../core/collections/ids.ts";
-import { lifetimeOf, type Lifetime } from "../../core/collections/renewals.ts";
+import { lifetimeOf, type Lifetime } from "../../core/data/causal-text.ts";
 import { CLEARING, DUE, LEFTOVER, RENEWED } from "../../core/collections/rows.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import { CollectionWriter, type ChangedEntry } from "../../core/collections/writer.ts";

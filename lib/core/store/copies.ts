@@ -1,10 +1,11 @@
 /**
- * Copies of a value under a new dot (lib/core/data/touched.ts). A copy converts a JSON value into the base of a collection. Up to
+ * Copies of a value under a new dot. A copy converts a JSON value into the base of a collection. Up to
  * 0.14.0 a copy could also change a TTL, and such copies may be stored for good.
  *
  * A copy must not bring back a value that was deleted or replaced meanwhile, so a node that has seen the original go deletes the copy.
  */
-import { NAME_BYTES_MAX, storedName } from "../data/codec.ts";
+import { NAME_BYTES_MAX } from "../data/codec.ts";
+import { nameFits } from "../data/causal-text.ts";
 import type { Context } from "../data/context.ts";
 import { includesDot, sameDot, type Dot } from "../data/dot.ts";
 import { dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
@@ -51,7 +52,7 @@ export function asCopy(written: Sibling, copies: Siblings): Sibling {
   const original = originalOf(first);
   const touched = { original, by: written.writer, expiringSince: copies.length === 1 ? expirySetBy(first) : original };
   const copy = { ...written, writer, stamp, lives, touched };
-  return Buffer.byteLength(storedName(copy)) > NAME_BYTES_MAX ? written : copy;
+  return nameFits(copy, NAME_BYTES_MAX) ? copy : written;
 }
 
 function expirySetBy({ dot, touched, expiresAtMs }: Sibling): Dot | undefined {

@@ -7,7 +7,8 @@
  * Any record may also be stored whole. It starts with its number of values, which is never 0.
  */
 import { afterVarint, copyBytes, putVarint, uint32At, varintBytes } from "../../core/data/bytes.ts";
-import { CLOSING_BRACKET, COUNTER_AT, DIGEST_BYTES, STAMP_AT, TICK_AT } from "../../core/data/codec.ts";
+import { COUNTER_AT, DIGEST_BYTES, STAMP_AT, TICK_AT } from "../../core/data/codec.ts";
+import { FACTS_END } from "../../core/data/causal-text.ts";
 import type { StorageKey } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { ROW_HEAD_BYTES, type RowPack } from "../../core/rows/row-pack.ts";
@@ -120,7 +121,7 @@ function afterSharedNames(bytes: Uint8Array, writerAt: number): number | undefin
   const typeAt = writerAt + 1 + writerBytes;
   const typeBytes = bytes[typeAt] ?? NAME_BYTES_LIMIT;
   if (writerBytes >= NAME_BYTES_LIMIT || typeBytes >= NAME_BYTES_LIMIT) return undefined;
-  const hasMetadata = (writerBytes > 0 && bytes[typeAt - 1] === CLOSING_BRACKET) || bytes[typeAt + typeBytes] === QUOTE;
+  const hasMetadata = (writerBytes > 0 && bytes[typeAt - 1] === FACTS_END) || bytes[typeAt + typeBytes] === QUOTE;
   return hasMetadata ? undefined : typeAt + 1 + typeBytes;
 }
 
