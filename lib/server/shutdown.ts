@@ -17,6 +17,9 @@ const LAST_RESPONSE_MS = 1_000;
 /** The minimum wait, even after the deadline, so that a healthy disk can finish its batch. */
 const DISK_MS_MIN = 1_000;
 
+/** How long a stop waits for the peer that keeps its writer. A loss costs only one new writer. */
+const KEEPER_MS = 900;
+
 const POLL_EVERY_MS = 10;
 
 interface Running {
@@ -45,15 +48,19 @@ export async function shutDown({ shutdown, parts, node, server, links, storage, 
   parts.notify("stop");
   await within(deadlineMs, node.stop());
   mayStop.conclude();
+  const passed = atMost(KEEPER_MS, node.passWriter());
   links.leave();
-  await closed;
+  await Promise.all([closed, passed]);
   await parts.close();
   await within(deadlineMs, storage.close());
 }
 
 /** Waits for `work` until the deadline, so that a hung disk cannot block shutdown. Unfinished writes were never acknowledged. */
-async function within(deadlineMs: number, work: Promise<void>): Promise<void> {
-  const leftMs = Math.max(DISK_MS_MIN, deadlineMs - performance.now());
+function within(deadlineMs: number, work: Promise<void>): Promise<void> {
+  return atMost(Math.max(DISK_MS_MIN, deadlineMs - performance.now()), work);
+}
+
+async function atMost(leftMs: number, work: Promise<void>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<void>((resolve) => (timer = setTimeout(resolve, leftMs)));
   await Promise.race([work, late]);

@@ -80,6 +80,7 @@ export type Mode = "full-copy" | "ring" | "primary" | "voters";
 export type Covered =
   | (typeof REWINDS)[number]
   | (typeof STORAGE)[number]
+  | "writer-continued"
   | "extended-kept"
   | "lapsed-gone"
   | "zone-outage"

@@ -12,6 +12,7 @@ const IS_OF_KIND = {
   shops: ({ shops }) => shops !== undefined && shops.reboots !== true,
   star: (plan) => plan.hubs !== undefined && !hasStory(plan),
   "long-absence": (plan) => plan.faults.some(({ kind }) => kind === "leap") && !hasStory(plan),
+  restarts: ({ hasManyRestarts }) => hasManyRestarts === true,
   "used-store": ({ settings }) => settings.windowGapsMax !== undefined,
   "may-stop": hasStopQuestions,
   collections: hasCollections,

@@ -20,6 +20,9 @@ export interface Plan {
   readonly shops?: { readonly carts?: PlannedCarts; readonly traffic?: PlannedTraffic; readonly reboots?: true };
   /** All machines reboot together, and in the end an operator corrects their clocks. */
   readonly hasPowerCuts?: true;
+  /** Most nodes that a fault stops while they are idle first leave their writer with a peer. */
+  readonly stopsInOrder?: true;
+  readonly hasManyRestarts?: true;
   /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
   /** Sorted by time. */

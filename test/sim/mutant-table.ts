@@ -21,6 +21,7 @@ import { PARTS_MUTANTS } from "./mutants-of-parts.ts";
 import { PEER_MUTANTS } from "./mutants-of-peers.ts";
 import { PRIMARY_MUTANTS } from "./mutants-of-primary.ts";
 import { REPAIR_MUTANTS, type Mutant } from "./mutants-of-repair.ts";
+import { RESTART_MUTANTS } from "./mutants-of-restarts.ts";
 import { REVERSE_POLL_MUTANTS } from "./mutants-of-reverse-poll.ts";
 import { SHOP_MUTANTS } from "./mutants-of-shops.ts";
 import { TIME_MUTANTS } from "./mutants-of-time.ts";
@@ -324,5 +325,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONFLICT_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...TIME_MUTANTS,
+  ...RESTART_MUTANTS,
   ...[...operations, ...reads, ...merging],
 ];

@@ -48,8 +48,8 @@ export class DeadlineShift {
     this.#pusher = pusher;
     this.#step = step;
     // The shift's own writes lie further on in the indexes, and must not move again.
-    const [seen, own] = [store.context.clone(), store.incarnation];
-    this.#isStated = (dot) => seen.has(dot) && (seenAtStart === undefined ? dot.incarnation === own : !seenAtStart.has(dot));
+    const seen = store.context.clone();
+    this.#isStated = (dot) => seen.has(dot) && (seenAtStart === undefined ? store.isOfThisRun(dot) : !seenAtStart.has(dot));
     this.#cursors = new Map([
       [EXPIRY, expiryAfter(step.fromMs)],
       [DUE, DUE + scoreChars(step.fromMs + 1)],

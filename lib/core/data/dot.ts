@@ -2,8 +2,8 @@
  * A dot identifies one write: its writer, and a counter. No two writes have the same dot.
  *
  * The writer is not the node but its incarnation, a random number that the node generates after each start. A data folder restored from a
- * backup looks exactly like one that was only restarted, so continuing the old counter could reuse dots. The cost is about 11 bytes for
- * each start that is followed by a write.
+ * backup looks exactly like one that was only restarted, so continuing the old counter could reuse dots. Only a peer can let a run continue
+ * the last one's (lib/cluster/replica/batons.ts). Each incarnation costs about 11 bytes in every context.
  *
  * In memory an incarnation is a string of eight characters, one per byte, because it is part of many keys. It is displayed as 16
  * hexadecimal digits.

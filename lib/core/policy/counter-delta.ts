@@ -1,5 +1,5 @@
 /**
- * Sends a counter without the shares that the receiver should already have. A counter gains a share with every restart of a node that
+ * Sends a counter without the shares that the receiver should already have. A counter gains a share with every writer that
  * increments it, so pushing all of them would make each increment cost more as the cluster ages.
  *
  * A delta lists the shares of the incarnations in the push's context. The receiver takes the other shares from its own copy, and accepts

@@ -14,6 +14,7 @@ import { hasLongAbsence, LOSSLESS_FAULTS, LOSSLESS_RING_FAULTS, withLongAbsence 
 import { hasPowerCuts, powerCutsSizeOf, withPowerCuts } from "./power-cuts.ts";
 import { generateFailures } from "./role-failures.ts";
 import { hasReboots, rebootsSizeOf, withReboots } from "./reboots.ts";
+import { hasManyRestarts, RESTART_FAULTS, stopsInOrder, withManyRestarts } from "./restarts.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
 import { hasShops, shopsSizeOf, withShops } from "./shops.ts";
 import { asStar, isStar, STAR_FAULTS, starSizeOf } from "./star.ts";
@@ -36,11 +37,18 @@ export interface PlanLimits {
 }
 
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
+  const plan = generatePlanOfKind(seed, limits);
+  return stopsInOrder(seed) ? { ...plan, stopsInOrder: true } : plan;
+}
+
+function generatePlanOfKind(seed: number, limits: PlanLimits): Plan {
   // Seven is prime to the periods of the other special seeds, so each kind sometimes keeps its idle end.
   const endsEarly = seed >= 100 && seed % 7 !== 0;
   const mayBeStar = limits.faults === undefined && limits.nodes === undefined && !limits.ring && !limits.primary;
   if (hasShops(seed) && mayBeStar)
     return withShops({ ...generateYoungPlan(seed, { ...limits, faults: ["loss", "duplicate"], nodes: shopsSizeOf(seed) }), endsEarly });
+  if (hasManyRestarts(seed) && limits.faults === undefined && !limits.ring && !limits.primary)
+    return withManyRestarts({ ...generateYoungPlan(seed, { ...limits, faults: RESTART_FAULTS }), endsEarly });
   if (hasReboots(seed) && mayBeStar)
     return withReboots({ ...generateYoungPlan(seed, { ...limits, faults: [], nodes: rebootsSizeOf(seed) }), endsEarly });
   if (hasPowerCuts(seed) && limits.faults === undefined) {

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { starOf } from "../../../lib/sim/generate/star.ts";
+import { playNights } from "../../cluster/replica/nights.ts";
 import { putAll, startProcessCluster } from "../../support/process-clusters.ts";
 import type { NodeProcess } from "../../support/processes.ts";
 import { createStar, order, startStar } from "../../support/star.ts";
@@ -14,7 +15,7 @@ import { isInsideNamespace, restartInNamespace } from "../../torture/site.ts";
 import { oneOf, PROGRAM_FLAGS, PROGRAM_USAGE, programOf, runBenchmark, type Program } from "../harness.ts";
 import { line, median } from "../measure.ts";
 
-const PARTS = { star, refill, backlog, mesh, simulated };
+const PARTS = { star, refill, backlog, mesh, simulated, nights };
 const NAMES = Object.keys(PARTS) as (keyof typeof PARTS)[];
 const USAGE = `Usage: npm run bench -- sites [flags]\n  --parts=${NAMES.join(",")}\n${PROGRAM_USAGE}`;
 
@@ -141,4 +142,10 @@ async function simulated(): Promise<void> {
     const write = await during(() => cluster.write(["k"], "put", "n2"));
     line("one write there, per spoke", `${(write.frames / spokes).toFixed(1)} frames`, `${(write.bytes / spokes).toFixed(0)} bytes`);
   }
+}
+
+async function nights(): Promise<void> {
+  const { crashes, writers, sales, counterBytes } = await playNights({ shops: 20, nights: 365, crashShare: 0.02 });
+  line("20 simulated spokes after 365 nightly restarts", `${writers} writers`, `${crashes} crashes`);
+  line("their shared counter", `${sales} increments`, `${counterBytes} bytes`);
 }
