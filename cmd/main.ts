@@ -189,14 +189,19 @@ async function dispatch(name: string, argv: readonly string[]): Promise<void> {
  */
 async function checkVariables({ flags }: Command, isServer: boolean, argv: readonly string[]): Promise<void> {
   const known = [...flags, "node"];
-  const suspects = (): string[] =>
+  const findSuspects = (): string[] =>
     unknownVariables(env, known).filter((name) => isServer || suggest(name.replace("CONCORD_", ""), flags) !== undefined);
-  for (const [, load] of Object.values(COMMANDS)) if (suspects().length > 0) known.push(...(await load()).flags);
+  let suspects = findSuspects();
+  for (const [, load] of Object.values(COMMANDS)) {
+    if (suspects.length === 0) break;
+    known.push(...(await load()).flags);
+    suspects = findSuspects();
+  }
   const typed = argv.map((word) => /^--?(?:no-)?([\w-]+)/.exec(word)?.[1]);
   const untyped = flags.filter((flag) => !typed.includes(flag));
   // CONCORD_TOKENS is a switch of keygen, but beside a node it means the token file.
-  if (isServer) refuseMisspelt(env, [...suspects(), ...Object.keys(env).filter((name) => name === "CONCORD_TOKENS")], untyped);
-  for (const name of suspects()) {
+  if (isServer) refuseMisspelt(env, [...suspects, ...Object.keys(env).filter((name) => name === "CONCORD_TOKENS")], untyped);
+  for (const name of suspects) {
     const near = suggest(name, known.map(environmentName));
     stderr.write(
       `${prefix}: the variable ${name} belongs to no flag and is ignored${near === undefined ? "" : `; did you mean ${near}?`}\n`,
