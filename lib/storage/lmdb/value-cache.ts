@@ -16,11 +16,8 @@ import { cacheBytes } from "../../runtime/memory.ts";
 const GENERATION_BYTES = cacheBytes(32 * 1024 * 1024);
 const SLOT_BYTES = 32;
 
-/** A larger value costs more to copy than it saves. */
-const VALUE_BYTES_MAX = 16 * 1024;
-
-/** Such values are kept as they were read, up to this total. GETBIT would otherwise copy and verify a whole bitmap. */
-const LARGE_BYTES_MAX = 8 * 1024 * 1024;
+/** A larger value costs more to copy than it saves. wal/large-values.ts keeps those without copying. */
+export const VALUE_BYTES_MAX = 16 * 1024;
 
 /** With fewer than a hundred lookups per second, the cache saves no CPU time worth its memory. */
 const IDLE_MS = 15_000;
@@ -30,9 +27,6 @@ export class ValueCache {
   readonly #generationBytes: number;
   #young = new RowTable();
   #old = new RowTable();
-  /** The oldest first. */
-  readonly #large = new Map<StorageKey, Uint8Array>();
-  #largeBytes = 0;
   /** For each kind of row, whether such a key was ever cached. Most written rows are of kinds that are never looked up. */
   readonly #isCachedKind = new Uint8Array(256);
   readonly #idleMs: number;
@@ -53,32 +47,19 @@ export class ValueCache {
     if (young !== undefined) return young;
     const old = this.#old.get(key);
     if (old !== undefined) this.keep(key, old ?? undefined);
-    return old === undefined && this.#large.size > 0 ? this.#large.get(key) : old;
+    return old;
   }
 
   /** Caches the result of a read. */
   keep(key: StorageKey, value: Uint8Array | undefined): void {
+    if (value !== undefined && value.length > VALUE_BYTES_MAX) return;
     this.#isCachedKind[kindOfKey(key)] = 1;
-    if (value !== undefined && value.length > VALUE_BYTES_MAX) this.#keepLarge(key, value);
-    else this.#young.set(key, value);
+    this.#young.set(key, value);
     this.#limitMemory();
-  }
-
-  #keepLarge(key: StorageKey, value: Uint8Array): void {
-    this.forget(key);
-    this.#large.set(key, value);
-    this.#largeBytes += value.length;
-    this.#limitLarge(LARGE_BYTES_MAX);
-  }
-
-  #limitLarge(bytesMax: number): void {
-    while (this.#largeBytes > bytesMax) this.forget(this.#large.keys().next().value!);
   }
 
   /** Applies a written batch. Rows of a pack are cached if their kind is `kept`, or if the young generation has their key. Other rows are evicted. */
   change(batch: StorageBatch, kept?: string): void {
-    // Reading a few values again costs less than a key for each row.
-    this.#limitLarge(0);
     if (!(batch instanceof RowPack)) {
       for (const { key } of batch) this.forget(key);
       return;
@@ -100,15 +81,12 @@ export class ValueCache {
 
   forget(key: StorageKey): void {
     for (const half of [this.#young, this.#old]) half.forget(half.find(key));
-    this.#largeBytes -= this.#large.get(key)?.length ?? 0;
-    this.#large.delete(key);
   }
 
   #dropIfIdle(): void {
     if (this.#lookups < IDLE_LOOKUPS) {
       this.#young = new RowTable();
       this.#old = new RowTable();
-      this.#limitLarge(0);
       this.#idleCheck = undefined;
     } else this.#idleCheck!.refresh();
     this.#lookups = 0;

@@ -15,6 +15,7 @@ import { RowPack } from "../../../lib/core/rows/row-pack.ts";
 import { Prng } from "../../../lib/sim/prng.ts";
 import { WalSegment, type WalLimits } from "../../../lib/storage/wal/wal-segment.ts";
 import { openWalStorage, type WalMedium, type WalStorage } from "../../../lib/storage/wal/wal-storage.ts";
+import { LargeValues } from "../../../lib/storage/wal/large-values.ts";
 import { Memtable } from "../../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { ValueCache } from "../../../lib/storage/lmdb/value-cache.ts";
@@ -191,20 +192,32 @@ test("the value cache never returns a stale value", async (t) => {
   );
 });
 
-test("the value cache keeps the last large values that were read, until a change", (t) => {
-  const recent = new ValueCache();
+test("the last large values that were read are kept, until a write to their key", (t) => {
+  const values = new LargeValues();
   const large = new Uint8Array(3 * 1024 * 1024);
-  const kept = () => [..."abc"].filter((key) => recent.get(key) === large).join("");
-  for (const key of "abc") recent.keep(key, large);
+  const kept = () => [..."abc"].filter((key) => values.get(key) === large).join("");
+  for (const key of "abc") values.keep(key, large);
   t.is(kept(), "bc");
-  recent.forget("b");
-  recent.keep("a", large);
+  values.change([{ key: "b", value: undefined }]);
+  values.keep("a", large);
   t.is(kept(), "ac");
-  for (const batch of [[{ key: "a", value: undefined }], RowPack.of([{ key: "a", value: large.subarray(1) }])]) {
-    recent.keep("a", large);
-    recent.change(batch);
-    t.is(recent.get("a"), undefined);
+  values.change(RowPack.of([put("a", "new"), put("other", "new")]));
+  t.is(kept(), "c");
+  const smaller = large.subarray(0, 20_000);
+  for (let key = 0; key < 2_100; key++) values.keep(String(key), smaller);
+  values.change(RowPack.of([put("2000", "new")]));
+  t.deepEqual([values.get("2000"), values.get("2001")], [undefined, smaller], "also when the table of keys has been rebuilt");
+});
+
+test("a large value that was read is replaced by a write through the WAL, and by one that bypasses it", async (t) => {
+  const storage = await new SimulatedDisk(1).open({ ...LIMITS, recordBytesMax: 30_000, segmentBytes: 65_536 });
+  for (const length of [20_000, 20_001, 70_000, 20_002, 5, 70_001]) {
+    await storage.write([{ key: "k", value: new Uint8Array(length) }]);
+    t.deepEqual([storage.get("k")?.length, storage.get("k")?.length], [length, length]);
   }
+  await storage.write([{ key: "k", value: undefined }]);
+  t.is(storage.get("k"), undefined);
+  await storage.close();
 });
 
 test.serial("the value cache is dropped after an idle period, and kept after a busy one", async (t) => {
