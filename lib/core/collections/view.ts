@@ -75,6 +75,8 @@ export class CollectionView implements Collection {
     const first = Math.max(0, start < 0 ? count + start : start);
     const last = Math.min(count - 1, stop < 0 ? count + stop : stop);
     if (first > last) return [];
+    const found = first === last ? yield* this.#elementAt(reverse ? count - 1 - first : first) : undefined;
+    if (found !== undefined) return [found];
     const isFromFarEnd = count - 1 - last < first;
     const wanted = last - first + 1;
     const rest = yield* this.membersAfter(this.inOrder(reverse !== isFromFarEnd), isFromFarEnd ? count - 1 - last : first, wanted);
@@ -115,6 +117,14 @@ export class CollectionView implements Collection {
     let count = 0;
     for (const walk = this.source.walk(span)[Symbol.iterator](); walk.next().done !== true;) if (isNewStep(++count)) yield;
     return count;
+  }
+
+  /** In the middle of a list, a count ends at the element's id, which saves a cursor. Undefined if only a walk can find it. */
+  *#elementAt(index: number): Steps<Held | undefined> {
+    if (this.type !== "list" || index < SEEK.members || this.count - 1 - index < SEEK.fromFarEnd) return undefined;
+    const counting = this.source.countUpTo?.(ALL_BY_NAME, index);
+    const counted = counting && (yield* counting);
+    return counted?.count === index ? this.source.get(counted.next) : undefined;
   }
 
   /** The span without its first `offset` members. Undefined if only a walk can find it. */
