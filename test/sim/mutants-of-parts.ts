@@ -27,9 +27,15 @@ export const PARTS_MUTANTS: readonly Mutant[] = [
     replace: "const latest = bases.toSorted(compareBases).at(0);",
   },
   {
+    name: "a push's omitted value that never arrived is taken for a replaced one",
+    file: "lib/core/policy/delta.ts",
+    find: "isDelta(one) && holder.context.has(one.dot) && !holds(held, one)",
+    replace: "isDelta(one) && !holds(held, one)",
+  },
+  {
     name: "a counter delta is stored without the shares that it omits",
-    file: "lib/core/policy/counter-delta.ts",
-    find: "return value && { ...sibling, contentType: COUNTER_TYPE, value };",
-    replace: "return value && { ...sibling, digest: contentHash(digestKey, key, DELTA_TYPE, sibling.value) };",
+    file: "lib/core/policy/delta.ts",
+    find: "return value && { ...delta, contentType: COUNTER_TYPE, value };",
+    replace: "return value && { ...delta, digest: contentHash(options.digestKey, key, DELTA_TYPE, delta.value) };",
   },
 ];

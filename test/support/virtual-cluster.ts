@@ -88,7 +88,15 @@ export class VirtualCluster {
   }
 
   /** Starts one client request. */
-  perform({ node, parts, copies = 1 }: { node: string; parts: Pick<PlannedPart, "key" | "kind">[]; copies?: number }): void {
+  perform({
+    node,
+    parts,
+    copies = 1,
+  }: {
+    node: string;
+    parts: (Pick<PlannedPart, "key" | "kind"> & Partial<PlannedPart>)[];
+    copies?: number;
+  }): void {
     const plain = { demand: "none", token: "none", tokenNode: node, rewrite: false, ttlMs: 0, valueBytes: 20 } as const;
     const id = ++this.#operations;
     const operation: PlannedOperation = { id, atMs: 0, node, copies, parts: parts.map((part) => ({ ...plain, ...part })) };

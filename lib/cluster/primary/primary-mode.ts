@@ -270,12 +270,12 @@ export class PrimaryMode {
     const events: Output[] = [];
     if (output.type === "event" && output.event.kind === "repair-answered") this.election.serving?.onCatchingUp(monotonicMs);
     if (output.type === "arrived") {
-      for (const key of output.keys) pusher.add(key, [], events);
+      for (const key of output.keys) pusher.add({ key, gone: [] }, events);
       store.foreignRows.rewind();
     }
     const merged = output.type === "changed" ? output.changes.filter((change) => "theirs" in change) : [];
     for (const { key, before, after } of merged) {
-      pusher.add(key, dotsOf(before.filter((old) => !holds(after, old))), events);
+      pusher.add({ key, gone: dotsOf(before.filter((old) => !holds(after, old))) }, events);
       if (after.some(({ expiresAtMs }) => expiresAtMs !== 0 && expiresAtMs <= wallMs)) store.foreignRows.rewind();
     }
     return events;

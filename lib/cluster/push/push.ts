@@ -8,14 +8,16 @@
  * A push carries only a part of the sender's context, because the whole has an incarnation for every restart in the cluster's history. A
  * smaller context is always safe: the receiver may keep a replaced value until the next repair, but never drops a live one.
  */
+import type { ChangedEntry } from "../../core/collections/writer.ts";
 import type { Context } from "../../core/data/context.ts";
 import type { Dot, Incarnation } from "../../core/data/dot.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
-import { CounterDeltas } from "../../core/policy/counter-delta.ts";
+import { Deltas } from "../../core/policy/delta.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { WireEntry } from "../../core/wire/message.ts";
 import { PUSH_BYTES_MAX, PUSH_ENTRIES_MAX } from "../../core/wire/push-limits.ts";
+import { canFillInValues } from "../../core/wire/release-14.ts";
 
 export { PUSH_BYTES_MAX, PUSH_ENTRIES_MAX };
 
@@ -33,10 +35,7 @@ const PART_CHANGES_MAX = 1_024;
 
 const DOT_BYTES = 12;
 
-export interface LoggedChange {
-  readonly key: EntryKey;
-  /** The writes that were replaced or deleted. */
-  readonly gone: readonly Dot[];
+export interface LoggedChange extends ChangedEntry {
   /** For a change of a client's write: the position of that write's first change. */
   readonly writeStart?: number | undefined;
   /** Set if only some peers need the change. */
@@ -46,7 +45,7 @@ export interface LoggedChange {
 export interface PushOptions {
   /** The incarnations that the context covers, besides those of the sender and of the replaced writes. */
   readonly recent: Iterable<Incarnation>;
-  /** Whether counters may be sent as deltas. */
+  /** Whether values may be sent as deltas. */
   readonly takesDeltas: boolean;
 }
 
@@ -107,7 +106,7 @@ export class PushLog {
     if (position < writeStart && writeStart < end) return this.batchFrom(position, peer, options, writeStart);
     const whole = [...collected.entries.values()];
     const context = contextFor(this.#store, whole, recent);
-    const entries = takesDeltas ? withDeltas(whole, context) : whole;
+    const entries = takesDeltas ? withDeltas(whole, context, canFillInValues(this.#store.level) ? collected.kept : undefined) : whole;
     const { hasGap, damage } = collected;
     return { entries, context, end, hasDeltas: entries.some((entry, i) => entry !== whole[i]), isShared, hasGap, damage };
   }
@@ -123,6 +122,8 @@ export class PushLog {
 /** The entries of one push, one per key. */
 class Collected {
   readonly entries = new Map<EntryKey, WireEntry & { readonly gone: Dot[] }>();
+  /** What the first change of each key has left in place. What a later one leaves may be new to the peer. */
+  readonly kept = new Map<EntryKey, readonly Dot[]>();
   hasGap = false;
   damage: DamagedRecordError | undefined;
   readonly #store: Store;
@@ -136,7 +137,7 @@ class Collected {
   }
 
   /** Returns false if the change does not fit. The first one always does. */
-  add({ key, gone }: LoggedChange): boolean {
+  add({ key, gone, kept }: LoggedChange): boolean {
     const known = this.entries.get(key);
     const record = known?.record ?? this.#recordOf(key);
     this.hasGap ||= record === undefined;
@@ -146,6 +147,7 @@ class Collected {
     const count = this.entries.size + (known === undefined ? 1 : 0);
     const fits = count <= this.#entriesMax && this.#bytes <= PUSH_BYTES_MAX && this.#gone <= PUSH_GONE_MAX;
     if (!fits && this.entries.size > 0) return false;
+    if (known === undefined && kept !== undefined) this.kept.set(key, kept);
     if (known === undefined) this.entries.set(key, { key, record, gone: gone.slice(0, PUSH_GONE_MAX) });
     else for (const dot of gone) known.gone.push(dot);
     return true;
@@ -170,10 +172,10 @@ function contextFor(store: Store, entries: readonly WireEntry[], recent: Iterabl
   return store.context.only(incarnations).lowerBound(PUSH_EXCEPTIONS);
 }
 
-function withDeltas(entries: readonly WireEntry[], context: Context): WireEntry[] {
-  const deltas = new CounterDeltas(context);
+function withDeltas(entries: readonly WireEntry[], context: Context, kept: Collected["kept"] | undefined): WireEntry[] {
+  const deltas = new Deltas(context);
   return entries.map((entry) => {
-    const record = deltas.shorten(entry.record);
+    const record = deltas.shorten(entry.record, kept?.get(entry.key));
     return record === entry.record ? entry : { ...entry, record };
   });
 }

@@ -81,7 +81,7 @@ export class DeadlineShift {
       const bytes = before.reduce((sum, { value }) => sum + value.length, ENTRY_OVERHEAD_BYTES);
       if (!hasDiskSpace(this.#store.reader, bytes)) return;
       const entries = key === deadlineKey(ownerOf(key)) ? this.#shiftCollection(ownerOf(key), before) : this.#shiftValues(key, before);
-      for (const { gone } of entries) this.#pusher.add(key, gone, outputs);
+      for (const entry of entries) this.#pusher.add(entry, outputs);
       if (entries.length > 0) outputs.push({ type: "changed", changes: [{ key, before, after: this.#store.read(key) }] });
     } catch (error) {
       // The next read or scrub reports it.

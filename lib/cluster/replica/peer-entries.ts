@@ -9,7 +9,8 @@ import type { Push, WireEntry } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { MergeReports } from "../../core/store/merge-reports.ts";
 import type { Store } from "../../core/store/store.ts";
-import { CounterDeltas } from "../../core/policy/counter-delta.ts";
+import { Deltas } from "../../core/policy/delta.ts";
+import { PUSH_BYTES_MAX } from "../../core/wire/push-limits.ts";
 import { refusedOf } from "../repair/puller.ts";
 import { nameOfEntry } from "../../core/data/reserved-keys.ts";
 import type { Context } from "../../core/data/context.ts";
@@ -43,17 +44,20 @@ export function receivePush({ store, ownDots, reports, hides }: PushDeps, from: 
 
 type Restored =
   | { readonly kind: "whole"; readonly entries: readonly WireEntry[] }
-  /** A counter cannot be restored from the shares held here. The sender then repeats the push without deltas. */
+  /** A value cannot be restored from those held here. The sender then repeats the push without deltas. */
   | { readonly kind: "needs-full-values" }
   | { readonly kind: "failed"; readonly error: ConcordError };
 
 function withoutDeltas(store: Store, { entries, context }: Push): Restored {
-  const deltas = new CounterDeltas(context);
+  const deltas = new Deltas(context);
   const whole: WireEntry[] = [];
+  let restoredBytes = 0;
   try {
     for (const entry of entries) {
-      const record = deltas.restore(store.options.digestKey, entry.key, entry.record, () => store.read(entry.key));
+      // A sender counts the full values towards this limit. A faulty one could name gigabytes in a small push.
+      const record = restoredBytes > PUSH_BYTES_MAX ? undefined : deltas.restore(entry.key, entry.record, store);
       if (record === undefined) return { kind: "needs-full-values" };
+      if (record !== entry.record) restoredBytes += record.length;
       whole.push(record === entry.record ? entry : { ...entry, record });
     }
   } catch (error) {

@@ -1,4 +1,5 @@
 /** A client's write to one copy: validates it, applies it, queues it for the peers, and replies or waits for the quorum. */
+import { keptBy } from "../../core/policy/delta.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
@@ -60,7 +61,7 @@ export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validate
       dots.push(applied?.dots);
       if (applied === undefined) continue;
       if (local) pusher.requireRepair();
-      else for (const { key, gone } of applied.entries ?? [applied]) pusher.add(key, gone, outputs, start);
+      else for (const entry of entriesOf(applied)) pusher.add(entry, outputs, start);
       if (applied.isSilent !== true && changes.push(applied) === 1) outputs.push({ type: "changed", changes });
     }
     input.onApplied?.(store, operations, now.wallMs);
@@ -72,4 +73,8 @@ export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validate
   const from = local && dots.some((dot) => dot !== undefined) ? -1 : start;
   const reply = pusher.replyOrWait(ticket, dots, copies, from, now);
   return reply === undefined ? outputs : [...outputs, reply];
+}
+
+function entriesOf(applied: Applied): NonNullable<Applied["entries"]> {
+  return applied.entries ?? [{ key: applied.key, gone: applied.gone, kept: keptBy(applied) }];
 }

@@ -9,3 +9,8 @@ export const NAME_OF_MEMBER_EDITS = "EDITMEMBERS";
 export function canReadZeroOf(key: EntryKey, level: { readonly isCurrent: boolean }): boolean {
   return level.isCurrent || !isMemberKey(key);
 }
+
+/** It would refuse each push that leaves out a value, and get it again in full. */
+export function canFillInValues(level: { readonly isCurrent: boolean }): boolean {
+  return level.isCurrent;
+}

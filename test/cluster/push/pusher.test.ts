@@ -44,7 +44,7 @@ async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}, given
     write(ticket, keys, copies, elapsedMs = 0) {
       const [from, outputs] = [pusher.position, [] as Output[]];
       const changes = keys.map((key) => store.put(key, json(`${ticket}`), at(elapsedMs).wallMs));
-      for (const { key, entry } of changes) pusher.add(key, entry.gone, outputs, from);
+      for (const { entry } of changes) pusher.add(entry, outputs, from);
       const dots = changes.map(({ dot }) => dot);
       const settled = pusher.replyOrWait(ticket, dots, copies, from, at(elapsedMs));
       return settled === undefined ? outputs : [...outputs, settled];
@@ -168,7 +168,7 @@ test("a value that the disk has lost before its push is not sent as a deletion o
   await side.persist();
   damage(side.storage, entryAt("k"));
   const { pusher, write } = await createBench({}, (await side.reopen()).store);
-  pusher.add("k", gone, [], pusher.position);
+  pusher.add({ key: "k", gone }, [], pusher.position);
   write(1, ["l"], 1);
   const keys = pushes(pusher.flush(at(0))).map(({ entries }) => entries.map(({ key }) => key).join());
   t.deepEqual(keys, ["l", "l"]);

@@ -3,6 +3,7 @@ import test from "ava";
 import { DORMANT_AFTER_MS } from "../../../../lib/cluster/membership/membership.ts";
 import { suffixOf } from "../../../../lib/core/collections/ids.ts";
 import { additionOfRecord } from "../../../../lib/core/collections/stream.ts";
+import type { PlannedPart } from "../../../../lib/sim/plan.ts";
 import { starOf } from "../../../../lib/sim/generate/star.ts";
 import { compared } from "../../../support/explained.ts";
 import { longTest, longTestIf } from "../../../support/long.ts";
@@ -58,6 +59,19 @@ for (const [hubs, spokes] of [
       names.map(() => 2),
     );
   });
+
+test("a hub forwards a new TTL without the value", async (t) => {
+  const cluster = await started(1, 2);
+  const bytesFor = async (part: Pick<PlannedPart, "kind" | "ttlMs" | "valueBytes">): Promise<number> => {
+    const [before, tag] = [cluster.network.traffic.get("n3")!.bytes, cluster.kv("n3").get("k")?.tag];
+    cluster.perform({ node: "n2", parts: [{ key: "k", ...part }] });
+    await cluster.until("the other spoke to have it", () => cluster.kv("n3").get("k")?.tag !== tag);
+    return cluster.network.traffic.get("n3")!.bytes - before;
+  };
+  t.true(...compared(await bytesFor({ kind: "put", ttlMs: 60_000, valueBytes: 100_000 }), ">", 100_000));
+  t.true(...compared(await bytesFor({ kind: "touch", ttlMs: 90_000, valueBytes: 0 }), "<", 500));
+  t.true(...compared(cluster.kv("n3").get("k")!.expiresInMs!, ">", 60_000));
+});
 
 test.serial("restarted spokes of a large star find their hub again", async (t) => {
   const cluster = await started(1, 17);
