@@ -1,5 +1,5 @@
 /**
- * The architecture, as a configuration of the linter: `oxlint -c .ci/layers.mjs lib cmd`. Core depends on nothing, and only the composition
+ * The architecture, as a configuration of the linter: `oxlint -c .ci/layers.mjs lib cmd`. Core needs only the size of the memory, and only the composition
  * roots (server, sim, cmd) combine many layers. Type-only imports count as dependencies too.
  *
  * `no-restricted-imports` matches an import as it is written, so each file gets its own list of relative paths. That needs a script, which
@@ -25,7 +25,7 @@ const PACING = ["lib/runtime/turns.ts", "lib/runtime/fan-out.ts", "lib/runtime/m
  */
 const layers = {
   core: {
-    from: [],
+    from: ["lib/runtime/memory.ts"],
     node: {
       "lib/core/collections/groups/group-members.ts": ["node:crypto"],
       "lib/core/collections/ids.ts": ["node:crypto"],

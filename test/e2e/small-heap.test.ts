@@ -61,3 +61,27 @@ test.serial("a transaction of 120 MB is refused whole", async (t) => {
   t.regex(error.previousErrors[0]!.message, /limited to 25165824 bytes/);
   t.is(await redis.dbsize(), 0);
 });
+
+test.serial("short commands that create much are refused before they change anything, and smaller ones work", async (t) => {
+  const node = await startSmall(t);
+  const redis = new Redis({ port: node.port, host: "localhost" });
+  t.teardown(() => redis.disconnect());
+  const setBits = (count: number) => redis.multi(Array.from({ length: count }, (_, at) => ["setbit", `b${at}`, 32e6, 1])).exec();
+  const tooManyBytes = { message: /limited to 25165824 bytes of new values/ };
+  await t.throwsAsync(setBits(100), tooManyBytes);
+  await t.throwsAsync(redis.eval("for i = 1, 100 do redis.call('setbit', 's' .. i, 32000000, 1) end", 0), tooManyBytes);
+  for (let part = 0; part < 6; part++)
+    await redis.sadd(
+      "set",
+      Array.from({ length: 5_000 }, (_, at) => `${part}-${at}`),
+    );
+  const tooManyMembers = { message: /(?:over|at most) 2\d000 members/ };
+  await t.throwsAsync(redis.rename("set", "other"), tooManyMembers);
+  await t.throwsAsync(redis.multi().sunionstore("other", "set").del("set").exec(), tooManyMembers);
+  await t.throwsAsync(redis.zunionstore("other", 1, "set"), tooManyMembers);
+  await t.throwsAsync(redis.sort("set", "ALPHA", "STORE", "other"), tooManyMembers);
+  t.deepEqual([await redis.keys("*"), await redis.scard("set")], [["set"], 30_000]);
+  t.is((await setBits(3))!.length, 3);
+  await redis.spop("set", 10_000);
+  t.is(await redis.copy("set", "other"), 1);
+});

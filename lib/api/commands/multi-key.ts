@@ -4,7 +4,7 @@ import type { KvValue } from "../../core/interface/kv.ts";
 import { ONE_KEY, TWO_KEYS, syntaxError, optionName, type Command, type CommandContext } from "./command.ts";
 import { clientKey, parseDatabase, storedKey } from "./databases.ts";
 import { OK, CommandError } from "./reply.ts";
-import { inTurns } from "../../runtime/turns.ts";
+import { copying } from "./transactions/copying.ts";
 import { keyOf } from "./values.ts";
 
 export const MULTI_KEY_COMMANDS: readonly Command[] = [
@@ -79,10 +79,11 @@ async function rename(draft: CommandContext, key: Buffer, other: Buffer, replace
   return 1;
 }
 
-async function write({ values, nowMs }: CommandContext, from: string, to: string, stored: KvValue): Promise<void> {
+async function write(draft: CommandContext, from: string, to: string, stored: KvValue): Promise<void> {
+  const { values, nowMs } = draft;
   const ttlMs = stored.expiresInMs === undefined ? undefined : Math.max(1, stored.expiresInMs);
   const collection = values.collectionIn(from, stored);
   if (collection === undefined)
     await values.kv.write([{ kind: "put", key: to, value: stored.value, contentType: stored.contentType, ttlMs }]);
-  else await values.kv.write([{ kind: "members", key: to, collection: await inTurns(copyOf(collection, nowMs())), ttlMs }]);
+  else await values.kv.write([{ kind: "members", key: to, collection: await copying(draft, copyOf(collection, nowMs())), ttlMs }]);
 }

@@ -5,13 +5,13 @@
 import { ConcordError } from "../errors.ts";
 import {
   CollectionError,
-  MEMBER_CHANGES_MAX,
   type Collection,
   type CollectionType,
   type CollectionWrite,
   type CollectionMember,
   type MemberChange,
 } from "../interface/collections.ts";
+import { MEMBER_CHANGES_MAX, WRITES_BYTES_MAX } from "../interface/write-limits.ts";
 import { addDecimals, decimalOf, floatIn, isCountable, textOfDecimal, ZERO } from "../policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../policy/parts.ts";
 import { collect, type Steps } from "../steps.ts";
@@ -168,9 +168,6 @@ export function additionOf(type: CollectionType, { name, value, score, json, exp
   return { kind: "set", name, value, score, json, ttlMs: expiresAtMs === 0 ? undefined : Math.max(1, expiresAtMs - nowMs) };
 }
 
-/** No transaction could write more. */
-const COPIED_BYTES_MAX = 128 * 1024 * 1024;
-
 const PAGED_BY = { hash: "HSCAN", set: "SSCAN", zset: "ZSCAN", list: "LRANGE", stream: "XRANGE" } as const;
 
 /** The write that makes a key a copy of the collection, without the key's TTL. Throws `too-large`. */
@@ -187,7 +184,7 @@ export function* copyOf(collection: Collection, nowMs: number): Steps<Collection
   const nameOfRecord = createRecordNamer();
   const changes = yield* collect(collection.members(), (member) => {
     bytes += member.value.length + (type === "list" ? 0 : member.name.length);
-    if (bytes > COPIED_BYTES_MAX) throw refusal(`${COPIED_BYTES_MAX} bytes`);
+    if (bytes > WRITES_BYTES_MAX) throw refusal(`${WRITES_BYTES_MAX} bytes`);
     const name = type === "stream" ? member.name.toString("latin1") : HEAD_NAME;
     if (name === HEAD_NAME) return additionOf(type, member, nowMs);
     if (isGroupMember(name)) return additionOf(type, { ...member, value: copiedValue(name, member.value) }, nowMs);

@@ -102,8 +102,8 @@ export interface CollectionWrite {
 /** From this size on, HTTP streams a collection, and lists and explanations give only an estimate of its size. */
 export const LARGE_COLLECTION_BYTES = 256 * 1024;
 
-/** The most changes in one write. They are applied in one step, during which the node serves nobody else. */
-export const MEMBER_CHANGES_MAX = 250_000;
+/** The most changes in one write on any machine (write-limits.ts). The node serves nobody else while it applies them. */
+export const MEMBERS_AT_ONCE_MAX = 250_000;
 
 export interface CollectionResult {
   /** The number of members afterwards. */

@@ -18,6 +18,8 @@ export interface DraftOptions {
   readonly policyOf: (key: string) => PolicyName;
   /** Awaited between the steps of a large change. */
   readonly pause?: (() => Promise<void> | undefined) | undefined;
+  /** Resolves when no other transaction builds a large write (large-turns.ts). */
+  readonly takeLargeTurn?: (() => Promise<void>) | undefined;
   /** The store only puts and deletes. Hashes and sets are then written whole, and other collections are refused. */
   readonly storesWholeValues?: boolean | undefined;
 }

@@ -11,6 +11,7 @@ import { STEP, withPauses } from "../steps.ts";
 import { snapshotOf, type Backend, type Conflict } from "./backend.ts";
 import { Batcher } from "./batcher.ts";
 import { Draft, type Snapshot } from "./draft.ts";
+import { LargeTurns } from "./large-turns.ts";
 import type { ReadSet } from "./read-set.ts";
 import { runOnOneDraft } from "./shared-draft.ts";
 
@@ -61,6 +62,7 @@ const NO_SNAPSHOT: Snapshot = new Map();
 export class Transactions {
   readonly #backend: Backend;
   readonly #batcher: Batcher<Body<unknown>, unknown>;
+  readonly #largeTurns = new LargeTurns();
   #reservations = 0;
 
   /** `pause` lets other work run between the parts of a batch. */
@@ -132,9 +134,11 @@ export class Transactions {
   async #attempt<T>({ body, kind }: Job<T>, start: Start, exempt: Exempt): Promise<{ readonly result: T } | Lost> {
     const backend = this.#backend;
     const reads = backend.openReadSet?.(new Set(start.pinned));
+    using turn = this.#largeTurns.ticket();
     try {
       const snapshot = reads === undefined ? await this.#fetch(start) : snapshotOf(start.fetched, start.fetched.map(reads.get));
-      const draft = new Draft(reads === undefined ? backend : { ...backend, get: reads.get, addPrefix: reads.addPrefix }, snapshot);
+      const local = reads && { ...backend, get: reads.get, addPrefix: reads.addPrefix, takeLargeTurn: turn.take };
+      const draft = new Draft(local ?? backend, snapshot);
       const startedMs = backend.nowMs();
       const [ended] = await Promise.allSettled([body(draft, reads)]);
       const tookMs = Math.max(0, backend.nowMs() - startedMs);

@@ -297,3 +297,25 @@ test("a listing is validated at the commit's turn, so a key that is created afte
   });
   t.deepEqual([runs, read(node.kv, "count")], [2, "1"]);
 });
+
+test("large copies of different keys take turns, a small one waits for none, and a failed one passes its turn on", async (t) => {
+  const node = await createDrivenNode("a");
+  const store = storeOf(node);
+  const members = Array.from({ length: 2_500 }, (_, i) => i).join(" ");
+  for (const line of [`SADD a ${members}`, `SADD b ${members}`, "SADD small 1"]) await run(store, line);
+  const { promise: mayEnd, reject: end } = Promise.withResolvers();
+  const { promise: hasCopied, resolve: onCopied } = Promise.withResolvers();
+  const first = runAtomically(store, async (draft) => {
+    onCopied(await run(draft, "COPY a a2"));
+    await mayEnd;
+    return 0;
+  });
+  await hasCopied;
+  const second = watched(run({ ...store, groups: store.groups.forClient() }, "SUNIONSTORE b2 b"));
+  t.is(await run(store, "COPY small small2"), 1);
+  for (let turn = 0; turn < 50; turn++) await flushMicrotasks();
+  t.deepEqual([second.value, node.kv.get("b2")], [undefined, undefined]);
+  end(new Error("given up"));
+  await t.throwsAsync(first, { message: "given up" });
+  await waitFor("the second copy", () => second.value === 2_500);
+});

@@ -11,7 +11,7 @@ import { exportCommand } from "../../../cmd/commands/files/export.ts";
 import { importCommand } from "../../../cmd/commands/files/import.ts";
 import { ls } from "../../../cmd/commands/keys/kv.ts";
 import type { PolicyRule } from "../../../lib/core/policy/names.ts";
-import { MEMBER_CHANGES_MAX } from "../../../lib/core/interface/collections.ts";
+import { MEMBER_CHANGES_MAX } from "../../../lib/core/interface/write-limits.ts";
 import { send } from "../../support/http.ts";
 import { entryAt } from "../../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";

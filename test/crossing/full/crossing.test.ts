@@ -13,7 +13,7 @@ import { restore } from "../../../cmd/commands/restore.ts";
 import { connect } from "../../../lib/client/sdk/connect.ts";
 import { readEvents } from "../../../lib/client/sdk/watch.ts";
 import { bytesOfName } from "../../../lib/core/data/reserved-keys.ts";
-import { MEMBER_CHANGES_MAX } from "../../../lib/core/interface/collections.ts";
+import { MEMBER_CHANGES_MAX } from "../../../lib/core/interface/write-limits.ts";
 import type { ServeOptions } from "../../../lib/server/serve.ts";
 import { grpcClient } from "../../api/grpc/support.ts";
 import { pipeInto } from "../../api/redis/compare.ts";

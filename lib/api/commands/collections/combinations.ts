@@ -6,7 +6,7 @@ import { collect, sortInSteps, type Steps } from "../../../core/steps.ts";
 import { MANY, NO_KEYS, ONE_KEY, countedKeys, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { CommandError } from "../reply.ts";
 import { readInTurns } from "../transactions/long-read.ts";
-import { inTurns } from "../../../runtime/turns.ts";
+import { copying } from "../transactions/copying.ts";
 import { keyOf } from "../values.ts";
 import { expectAll, holdsForAll, type BoundedCollection } from "./bounded.ts";
 import { parseLimit, readCollection, replaceMembers, splitKeys, type Args } from "./command-kinds.ts";
@@ -87,8 +87,8 @@ function combinationCommands(name: string, options: string, result: string, comb
         const { keys, weights, aggregate, withScores } = parseOptions(`${name}STORE`, args, isWeighted);
         if (withScores) throw syntaxError(`${name}STORE always stores the scores`);
         return store.groups.run(store, [destination!, ...keys], async (draft) => {
-          const inputs = await inTurns(inputsAt(draft, keys, weights));
-          return replaceMembers(draft, "zset", destination!, additionsOf(await inTurns(takeInSteps(combine(inputs, aggregate)))));
+          const inputs = await copying(draft, inputsAt(draft, keys, weights));
+          return replaceMembers(draft, "zset", destination!, additionsOf(await copying(draft, takeInSteps(combine(inputs, aggregate)))));
         });
       },
     },

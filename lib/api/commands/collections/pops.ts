@@ -2,7 +2,8 @@
  * Pops from lists and sorted sets, with and without blocking. A pop is a transaction, so on one node each element goes to one client. Two
  * nodes may pop the same element before either has received the other's removal.
  */
-import { MEMBER_CHANGES_MAX, type CollectionMember } from "../../../core/interface/collections.ts";
+import type { CollectionMember } from "../../../core/interface/collections.ts";
+import { MEMBER_CHANGES_MAX } from "../../../core/interface/write-limits.ts";
 import { THIS_PROCESS } from "../../../core/interface/requester.ts";
 import {
   MANY,

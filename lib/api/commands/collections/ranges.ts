@@ -4,6 +4,7 @@ import type { Bound, MemberRange } from "../../../core/interface/collections.ts"
 import { MANY, TWO_KEYS, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError } from "../reply.ts";
 import { inTurns } from "../../../runtime/turns.ts";
+import { copying } from "../transactions/copying.ts";
 import { byRange, byRank, type Selection } from "./bounded.ts";
 import {
   changeCommand,
@@ -45,7 +46,12 @@ export const RANGE_COMMANDS: readonly Command[] = [
       const { selection, withScores } = parseQuery(args);
       if (withScores) throw syntaxError("ZRANGESTORE always stores the scores");
       return store.groups.run(store, [destination!, source!], async (draft) =>
-        replaceMembers(draft, "zset", destination!, additionsOf(await inTurns(selection.read(readCollection(draft, "zset", source!))))),
+        replaceMembers(
+          draft,
+          "zset",
+          destination!,
+          additionsOf(await copying(draft, selection.read(readCollection(draft, "zset", source!)))),
+        ),
       );
     },
   },

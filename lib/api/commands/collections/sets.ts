@@ -6,6 +6,7 @@ import { collect, type Steps } from "../../../core/steps.ts";
 import { ALL_KEYS, MANY, NO_KEYS, TWO_KEYS, countedKeys, type Command, type CommandContext } from "../command.ts";
 import { readInTurns } from "../transactions/long-read.ts";
 import { inTurns } from "../../../runtime/turns.ts";
+import { copying } from "../transactions/copying.ts";
 import { ALL_MEMBERS, expectAll, holdsForAll, type BoundedCollection } from "./bounded.ts";
 import {
   changeCommand,
@@ -133,7 +134,7 @@ function operationCommands(name: string, result: string, combine: (sets: readonl
       about: `Stores ${result}, and returns their number`,
       run: (store, keys) =>
         store.groups.run(store, keys, async (draft) =>
-          replaceMembers(draft, "set", keys[0]!, additionsOf(await inTurns(elementsOf(draft, keys.slice(1))))),
+          replaceMembers(draft, "set", keys[0]!, additionsOf(await copying(draft, elementsOf(draft, keys.slice(1))))),
         ),
     },
   ];

@@ -5,7 +5,7 @@ import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandConte
 import { databaseOf, storedKey } from "../databases.ts";
 import { wrongType } from "../reply.ts";
 import { readInTurns } from "../transactions/long-read.ts";
-import { inTurns } from "../../../runtime/turns.ts";
+import { copying } from "../transactions/copying.ts";
 import { bytesOf, keyOf } from "../values.ts";
 import { pushesOf } from "./lists.ts";
 import { parseIndex, readCollection, replaceMembers, type Args } from "./command-kinds.ts";
@@ -28,7 +28,7 @@ export const SORT_COMMANDS: readonly Command[] = [
     run(store, args) {
       const destination = valuesOf(args, "STORE").at(-1);
       return store.groups.run(store, destination === undefined ? [args[0]!] : [args[0]!, destination], async (draft) => {
-        const sorted = await inTurns(sort(draft, args));
+        const sorted = await copying(draft, sort(draft, args));
         if (destination === undefined) return sorted;
         const elements = sorted.map((value) => value ?? EMPTY);
         return replaceMembers(draft, "list", destination, pushesOf("right", elements));

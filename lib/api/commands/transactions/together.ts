@@ -1,4 +1,5 @@
 /** Runs the commands of a MULTI as one transaction on this node. */
+import { ConcordError } from "../../../core/errors.ts";
 import { OverBudgetError, ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { isElsewhere } from "../../../core/routing/spread.ts";
 import type { Body, CommandContext, Together } from "../command.ts";
@@ -27,12 +28,16 @@ export async function runQueue(draft: CommandContext, { queue, watched, wasWritt
     try {
       replies.push(await command.run(database === draft.database ? draft : { ...draft, database }, args));
     } catch (error) {
-      // A refused read ends the transaction, whose next command may delete what it should have returned.
-      const commandError = isElsewhere(error) || error instanceof OverBudgetError ? undefined : toCommandError(error);
+      const commandError = isElsewhere(error) || isAtLimit(error) ? undefined : toCommandError(error);
       if (commandError === undefined) throw error;
       replies.push(commandError);
     }
     budget.spend(0, sizeOfReply(replies.at(-1)!));
   }
   return replies;
+}
+
+/** Redis has no such limits, so no program expects a part to fail. The next command may delete what this one should have read or copied. */
+function isAtLimit(error: unknown): boolean {
+  return error instanceof OverBudgetError || (error instanceof ConcordError && error.limit === "write-size");
 }

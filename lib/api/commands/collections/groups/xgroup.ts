@@ -5,7 +5,8 @@ import { removalOf, writeOf } from "../../../../core/collections/groups/group-me
 import { textOfBytes } from "../../../../core/collections/member-json.ts";
 import { NO_HEAD, type StreamId } from "../../../../core/collections/stream-records.ts";
 import { changeOfHead, Stream } from "../../../../core/collections/stream.ts";
-import { MEMBER_CHANGES_MAX, type Collection, type MemberChange } from "../../../../core/interface/collections.ts";
+import type { Collection, MemberChange } from "../../../../core/interface/collections.ts";
+import { MEMBER_CHANGES_MAX } from "../../../../core/interface/write-limits.ts";
 import { collect } from "../../../../core/steps.ts";
 import { MANY, optionName, type Command, type CommandContext } from "../../command.ts";
 import { CommandError, OK, type Reply } from "../../reply.ts";
