@@ -136,7 +136,7 @@ const layers = {
       ],
       ...["lib/core/errors.ts", "lib/core/system-errors.ts", "lib/core/policy/names.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
       ...["lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts", "lib/runtime/install-command.ts", "lib/runtime/log.ts"],
-      ...["lib/runtime/log-queue.ts", "lib/api/commands/key-patterns.ts"],
+      ...["lib/runtime/log-queue.ts", "lib/runtime/gc-flags.ts", "lib/api/commands/key-patterns.ts"],
       ...["lib/core/collections/groups/json.ts", "lib/core/collections/groups/group-members.ts", "lib/core/collections/stream-records.ts"],
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
       ...["lib/core/interface/status.ts", "lib/core/interface/voters.ts"],
