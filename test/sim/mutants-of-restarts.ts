@@ -1,9 +1,10 @@
-/** Planted bugs in how a node continues its writer (lib/cluster/replica/batons.ts). Each undoes one rule. */
+/** Planted bugs in how a node continues its writer (lib/cluster/replica/batons.ts), and in a collection's older writers. Each undoes one rule. */
 import type { Mutant } from "./mutants-of-repair.ts";
 
 const BATONS = "lib/cluster/replica/batons.ts";
 const DOTS = "lib/core/store/dots-and-stamps.ts";
 const SCRIPTED = "cluster/replica/batons";
+const WRITERS = "core/collections/writers";
 const LAWS = "cluster/replica/batons.laws";
 
 export const RESTART_MUTANTS: readonly Mutant[] = [
@@ -125,5 +126,40 @@ export const RESTART_MUTANTS: readonly Mutant[] = [
     find: "this.#writer.isOfThisRun(dot)",
     replace: "dot.incarnation === this.#writer.incarnation",
     test: [LAWS, "under a guessed time"],
+  },
+  {
+    name: "older writers: their row is written before the cluster level has risen",
+    file: "lib/core/collections/derived.ts",
+    find: "this.#store.isLevelCurrent() ? summary?.writers.repacked() : undefined",
+    replace: "summary?.writers.repacked()",
+    test: [WRITERS, "the row appears"],
+  },
+  {
+    name: "older writers: their row outlives the collection",
+    file: "lib/core/collections/derived.ts",
+    find: " || isOlderGone) this",
+    replace: ") this",
+    test: [WRITERS, "the row appears"],
+  },
+  {
+    name: "older writers: a repacking loses their changes",
+    file: "lib/core/collections/writers.ts",
+    find: "[...this.#amended, ...retired]",
+    replace: "retired",
+    test: [WRITERS, "counted as in one map"],
+  },
+  {
+    name: "older writers: one that loses a value passes for the latest",
+    file: "lib/core/collections/writers.ts",
+    find: " && !(isOlder && keepsPlace)",
+    replace: "",
+    test: [WRITERS, "counted as in one map"],
+  },
+  {
+    name: "older writers: a late token ignores their gaps",
+    file: "lib/core/data/context-gaps.ts",
+    find: " ?? gaps.get(incarnation)",
+    replace: "",
+    test: [WRITERS, "stops at the gaps"],
   },
 ];

@@ -2,8 +2,11 @@
 import { memberOfJson } from "../../lib/core/collections/member-json.ts";
 import { CollectionWriter } from "../../lib/core/collections/writer.ts";
 import { Context } from "../../lib/core/data/context.ts";
-import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
+import { memberKey } from "../../lib/core/collections/entries.ts";
+import { contentHash, DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
+import { newIncarnation } from "../../lib/core/data/dot.ts";
 import { META } from "../../lib/core/data/layout.ts";
+import type { Store } from "../../lib/core/store/store.ts";
 import { openStore } from "../../lib/core/store/store-open.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { createRandom } from "./deterministic.ts";
@@ -70,5 +73,24 @@ async function open(folder: string) {
 export async function loseContext(folder: string): Promise<void> {
   const storage = await openDiskStorage({ folder });
   await storage.write([{ key: META, value: undefined }]);
+  await storage.close();
+}
+
+/** Gives the hash `k` the fields f0, f1 and so on, each from a writer of its own. Drawing so many incarnations one by one takes minutes. */
+export function addFieldsOfWriters(store: Store, writers: number, nowMs: number): void {
+  const random = createRandom(2);
+  for (let at = 0; at < writers; at++) {
+    const [key, value] = [memberKey("k", "hash", `f${at}`), Buffer.from("1")];
+    const written = { dot: { incarnation: newIncarnation(random), counter: 1 }, stamp: { ms: nowMs, tick: 0 }, writer: "used" };
+    store.restore(key, [{ ...written, expiresAtMs: 0, contentType: "", value, digest: contentHash(DEFAULT_DIGEST_KEY, key, "", value) }]);
+  }
+}
+
+/** The folder has that hash in the form of the last release. */
+export async function writeHashOfWriters(folder: string, writers: number): Promise<void> {
+  const { storage, store } = await open(folder);
+  store.level = { isCurrent: false };
+  addFieldsOfWriters(store, writers, Date.now());
+  await storage.write(store.takeChanges());
   await storage.close();
 }

@@ -154,7 +154,7 @@ export class WriteReceipt implements KvReceipt {
 
   get tokens(): readonly string[] {
     return this.#dots.map((dots, i) => {
-      if (isOfCollection(dots)) return tokenOfState(dots.state, dots.store, dots);
+      if (isOfCollection(dots)) return tokenOfState(dots.state, dots.store, dots.seen());
       const token = encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots));
       return isSparing(dots) ? withHidden(token, this.#digestKey, this.#keys[i]!, dots.hidden) : token;
     });

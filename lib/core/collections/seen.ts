@@ -45,6 +45,18 @@ export function seenDots({ summary, own }: KeyState, context: Pick<Context, "con
   return vector.concat(counts);
 }
 
+/** Like `seenDots` with the present context. Few clients read the token of a write, so that of many writers is left until one does. */
+export function seenDotsLater(state: KeyState, store: Store, written: Dot | undefined): () => Dot[] {
+  const writers = state.summary?.writers;
+  if (writers?.olderRow === undefined) {
+    const dots = seenDots(state, store.context, written);
+    return () => dots;
+  }
+  const ofOwn = [...dotsOf(state.own), ...writesMergedIn(state.own)].map(({ incarnation }) => incarnation);
+  const context = store.gaps.snapshot([...ofOwn, ...writers.latest.keys()]);
+  return () => seenDots(state, context, written);
+}
+
 interface History {
   readonly all: readonly Removal[];
   /** The values that the client has read. */

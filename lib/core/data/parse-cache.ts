@@ -10,18 +10,18 @@ const BYTES_MIN = 1_024;
 const BYTES_MAX = 512 * 1024;
 const VALUES_MAX = 16;
 
-export interface CachedParser<T> {
-  (bytes: Uint8Array): T;
+export interface CachedParser<T, Hints extends unknown[] = []> {
+  (bytes: Uint8Array, ...hints: Hints): T;
   /** For a writer, which knows what its bytes parse to. */
   remember(bytes: Uint8Array, parsed: T): void;
 }
 
-/** `parse` must depend only on the bytes, and callers must not modify its result. */
-export function cachedParser<T>(parse: (bytes: Uint8Array) => T): CachedParser<T> {
+/** The result of `parse` must depend only on the bytes, whatever the hints, and callers must not modify it. */
+export function cachedParser<T, Hints extends unknown[] = []>(parse: (bytes: Uint8Array, ...hints: Hints) => T): CachedParser<T, Hints> {
   /** Most recently used first. */
   const cache: { readonly bytes: Buffer; readonly parsed: T }[] = [];
   let small: (typeof cache)[number] | undefined;
-  const lookUp = (bytes: Uint8Array, onMiss: typeof parse): T => {
+  const lookUp = (bytes: Uint8Array, onMiss: (bytes: Uint8Array) => T): T => {
     if (bytes.length > BYTES_MAX) return onMiss(bytes);
     if (bytes.length < BYTES_MIN) {
       if (small?.bytes.equals(bytes) !== true) small = { bytes: Buffer.from(bytes), parsed: onMiss(bytes) };
@@ -36,5 +36,5 @@ export function cachedParser<T>(parse: (bytes: Uint8Array) => T): CachedParser<T
   const remember = (bytes: Uint8Array, parsed: T): void => {
     lookUp(bytes, () => parsed);
   };
-  return Object.assign((bytes: Uint8Array) => lookUp(bytes, parse), { remember });
+  return Object.assign((bytes: Uint8Array, ...hints: Hints) => lookUp(bytes, () => parse(bytes, ...hints)), { remember });
 }

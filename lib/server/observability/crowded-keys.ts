@@ -1,6 +1,6 @@
 /**
- * Finds the keys that very many writers have changed. A counter or a collection keeps a record for each of them, and each write of the
- * key rewrites all those records. Only keys that are written are examined, because only they cost time.
+ * Finds the keys that very many writers have changed. Each write of a counter rewrites a record for each of them, and a collection's
+ * version token hashes them all. Only keys that are written are examined, because only they cost time.
  */
 import type { KvStores } from "../../cluster/kv/kv-stores.ts";
 import { counterWritersIn } from "../../core/collections/entries.ts";

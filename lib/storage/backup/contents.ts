@@ -1,6 +1,5 @@
 /** What a backup holds, as far as its pieces show without a restore. */
-import { keyCountOffsetIn } from "../../core/collections/derived.ts";
-import { TOTALS } from "../../core/collections/rows.ts";
+import { keyCountOffsetIn, TOTALS } from "../../core/collections/rows.ts";
 import { ByteReader } from "../../core/data/bytes.ts";
 import { HISTORY, META, POINT, RESTORED } from "../../core/data/layout.ts";
 import { prefixBytesOf } from "../../core/partitions/partition-rows.ts";

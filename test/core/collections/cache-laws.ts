@@ -109,13 +109,13 @@ export const SUMMARY_LAW = fc.asyncProperty(fc.array(anyChange, { maxLength: 30,
     const expected = exactPartOf(collections.summarise(key));
     assert.equal(collections.has(key), expected !== undefined);
     const row = own.storage.get(SUMMARY + key);
-    if (action === "persist") assert.deepEqual(exactPartOf(row && decodeSummary(row)), expected);
+    if (action === "persist") assert.deepEqual(exactPartOf(row && decodeSummary(row, key, own.storage)), expected);
     if (action !== "read") continue;
     const summary = collections.summaryOf(key);
     assert.deepEqual(exactPartOf(summary), expected);
     if (summary !== undefined) given.push([summary, copyOfSummary(summary)]);
   }
-  for (const [summary, then] of given) assert.deepEqual(summary, then);
+  for (const [summary, then] of given) assert.deepEqual([summary, ...summary.writers], [then, ...then.writers]);
 });
 
 const anyEntryChange = fc.record({
