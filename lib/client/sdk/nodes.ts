@@ -6,7 +6,6 @@
  * rejected it up front. Otherwise it could be applied twice and overwrite another client's write in between. The exception is a delete with
  * a token, which is idempotent. A write that a node has answered with `unknown-outcome` is never retried.
  */
-import type { NodeReport } from "../../core/interface/node-report.ts";
 import { ClientError, type ClientErrorDetails } from "./error.ts";
 import { exchange, parseJsonReply, openStream, type NodeRequest, type Reply, type Stream, type Transport } from "./node-request.ts";
 import { mayResend } from "./runtime.ts";
@@ -193,7 +192,7 @@ function combineFailures(failures: readonly ClientError[]): ClientError {
 /** Fetches GET /status: the node's state, its peers and its merge policies. */
 export async function statusOf(nodes: Pick<Nodes, "request">, signal?: AbortSignal): Promise<NodeState> {
   const reply = await nodes.request({ kind: "read", request: { method: "GET", path: "/status", signal, accepted: [200] } });
-  const { name, version, ready, keys, hash, peers = [], attention = [], merge, firstCopy } = parseJsonReply(reply) as NodeReport;
+  const { name, version, ready, keys, hash, peers = [], attention = [], merge, firstCopy } = parseJsonReply(reply) as NodeState;
   const known = peers.map((peer) => ({ name: peer.name, address: peer.address, status: peer.status, inSync: peer.inSync }));
   return { node: reply.node, name, version, ready, keys, hash, peers: known, attention, merge, ...(firstCopy && { firstCopy }) };
 }
