@@ -378,7 +378,7 @@ export interface NodeState {
   /** True once the node has contacted its peers, or has timed out waiting for them. */
   readonly ready: boolean;
   /** Set on a node that has started empty: it is `copying` the data of its peers, or it is `unconfirmed` because one has never answered. */
-  readonly firstCopy?: "copying" | "unconfirmed";
+  readonly firstCopy?: "copying" | "unconfirmed" | undefined;
   /** In all databases. */
   readonly keys: number;
   /** Equal on all nodes that store the same data. */

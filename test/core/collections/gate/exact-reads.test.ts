@@ -78,7 +78,7 @@ const BUGS: readonly (readonly [name: string, law: keyof typeof LAWS, file: stri
   ["a joined block loses rows", "counts", BLOCKS, "= one + other;", "= one;"],
   ["a large batch leaves its blocks", "counts", "storage/wal/wal-storage.ts", "if (!isFollowed) this.#blocks.forget(pack);", ""],
   ["a removal in the memtable is counted", "counts", "storage/wal/overlaid.ts", "{ withRemoved: true }", "{}"],
-  ["hidden members are counted", "reads", STORED, "isEachRowAMember && this.#showsAllRowsOf(span)", "isEachRowAMember"],
+  ["hidden members are counted", "reads", STORED, "!isEachRowAMember || !this.#showsAllRowsOf(span)", "!isEachRowAMember"],
   ["order rows show hidden members", "reads", STORED, 'this.type === "zset" && this.#showsAllRowsOf(span)', 'this.type === "zset"'],
   ["expired values decide the order", "reads", STORED, "if (mustSort)", "if (false)"],
   ["a long name is taken from its order row", "reads", STORED, ' && !isHashed("zset", id)', ""],
