@@ -8,7 +8,7 @@ import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import { validateJson } from "../../core/json/json.ts";
 import { sizeOfReply } from "../commands/reply.ts";
 import { isTurnOver, nextTurn } from "../../runtime/turns.ts";
-import { bytesOf } from "../commands/values.ts";
+import { bytesOf, textOf } from "../commands/values.ts";
 import type { GrpcDeps } from "./deps.ts";
 import type { KvStore } from "./generated/kvstore_pb.ts";
 import { CALLER } from "./caller.ts";
@@ -77,5 +77,5 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
 
 function contentOf(version: KvValue): { readonly value: string } | { readonly data: Uint8Array } {
   const bytes = bytesOf(version);
-  return isUtf8(bytes) ? { value: Buffer.from(bytes).toString("utf8") } : { data: bytes };
+  return isUtf8(bytes) ? { value: textOf(bytes) } : { data: bytes };
 }
