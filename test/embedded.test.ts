@@ -235,9 +235,9 @@ test("with a cluster key, peers sign their requests through the program's server
 });
 
 test("invalid options are rejected", async (t) => {
-  await t.throwsAsync(createNode({ ...DRIVEN, memory: true, peers: ["http://localhost:1"] }), {
+  await t.throwsAsync(createNode({ ...DRIVEN, memory: true, peers: ["http://localhost:1"], primary: true }), {
     code: "invalid",
-    message: /needs the address at which they reach it/,
+    message: /needs the address at which its peers reach it/,
   });
   await t.throwsAsync(createNode({ ...DRIVEN, memory: true, address: "localhost:3000/kv" }), { code: "invalid" });
   await t.throwsAsync(createNode({ ...DRIVEN, memory: true, name: "" }), { code: "invalid" });

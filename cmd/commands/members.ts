@@ -133,7 +133,7 @@ function problemsOf(row: MemberRow): string[] {
 
 function cellsOf({ id, name, addresses, state, asked, sinceMs, inSync, lagMs, via }: MemberRow, nowMs: number): string[] {
   const away = lagMs === undefined ? "" : `last in sync ${durationText(lagMs)} ago`;
-  const data = asked === true ? "this node" : inSync === undefined ? away : inSync ? "in sync" : `differs for ${durationText(lagMs ?? 0)}`;
+  const data = asked === true ? "this node" : inSync === undefined ? away : inSync ? "in sync" : differenceOf(lagMs);
   return [
     name === "" ? "?" : printable(name),
     addresses[0] ?? "",
@@ -142,4 +142,9 @@ function cellsOf({ id, name, addresses, state, asked, sinceMs, inSync, lagMs, vi
     data,
     id,
   ];
+}
+
+/** Without a lag, only the latest writes are unconfirmed. */
+function differenceOf(lagMs = 0): string {
+  return lagMs === 0 ? "sending" : `differs for ${durationText(lagMs)}`;
 }

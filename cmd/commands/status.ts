@@ -252,7 +252,7 @@ function rowOf(peer: ReportedPeer, nowMs: number): string[] {
     stateOf(peer),
     durationText(nowMs - sinceMs),
     roundTripMs === undefined ? "-" : `${roundTripMs < 10 ? roundTripMs.toFixed(1) : Math.round(roundTripMs)} ms`,
-    inSync === undefined ? lag : inSync ? "in sync" : "lag",
+    inSync === undefined ? lag : inSync ? "in sync" : lagMs === 0 ? "sending" : "lag",
   ];
 }
 
@@ -272,7 +272,9 @@ const CONNECTS: Readonly<Record<NonNullable<ReportedPeer["connects"]>, string>> 
 
 function paintRow(row: string, peer: ReportedPeer | undefined, paint: Paint): string {
   if (peer?.status === "dead") return paint("red", row);
-  return peer?.status === "alive" && (peer.inSync === true || peer.via !== undefined) ? paint("green", row) : paint("yellow", row);
+  return peer?.status === "alive" && (peer.lagMs === 0 || peer.inSync === true || peer.via !== undefined)
+    ? paint("green", row)
+    : paint("yellow", row);
 }
 
 export function bytesText(bytes: number): string {

@@ -6,6 +6,7 @@
  *
  * Peers reach the node through that server. `address` therefore defines both the URL that peers call and the mount path.
  */
+import { hostname as machineName } from "node:os";
 import { createMounted, type Mounted } from "../api/http/mounted.ts";
 import { ConcordError } from "../core/errors.ts";
 import { peersOf, startOn, type RunningNode } from "./serve.ts";
@@ -13,7 +14,7 @@ import { openAccess } from "./access.ts";
 import { baseUrl, checkNodeOptions, checkOptionNames, NODE_OPTIONS, type NodeOptions } from "./options.ts";
 
 export interface EmbedOptions extends Omit<NodeOptions, "tls" | "peers"> {
-  /** The base URL of the host server including the mount path, such as http://localhost:3000/kv. Required if the node has peers. */
+  /** The base URL of the host server including the mount path, such as http://localhost:3000/kv. Without it, the node is a spoke: only it dials. */
   readonly address?: string | undefined;
   /** Base URLs of the peers; none by default. */
   readonly peers?: readonly string[] | undefined;
@@ -34,6 +35,9 @@ export interface EmbeddedNode extends Omit<RunningNode, "port" | "sentinelPort" 
 /** Placeholder address for a node without peers. */
 const NO_ADDRESS = "http://localhost";
 
+/** Nothing listens there, so the peers wait for this node's polls. */
+const SPOKE_ADDRESS = "http://localhost:1";
+
 /** Rejects with ConcordError: `invalid` for a bad option, or any error from opening the storage. */
 export function createNode(given: EmbedOptions = {}): Promise<EmbeddedNode> {
   return createNodeAt(undefined, given);
@@ -44,12 +48,14 @@ export async function createNodeAt(frozenMs: number | undefined, given: EmbedOpt
   const options = { ...given, peers: given.peers ?? [] };
   checkOptionNames("createNode", given, NODE_OPTIONS);
   checkNodeOptions(options);
-  if (options.peers.length + (options.join?.length ?? 0) > 0 && options.address === undefined) {
-    const message = "a node with peers needs the address at which they reach it: the URL of your server including the mount path";
+  const isSpoke = options.peers.length + (options.join?.length ?? 0) > 0 && options.address === undefined;
+  if (isSpoke && (options.copies ?? options.voters ?? (options.primary || undefined) ?? options.agree) !== undefined) {
+    const message = "a node in this mode needs the address at which its peers reach it: the URL of your server including the mount path";
     throw new ConcordError("invalid", `${message}, such as http://localhost:3000/kv`);
   }
+  if (isSpoke) options.name ??= machineName();
   const peers = peersOf({ ...options, tls: undefined });
-  const address = baseUrl(options.address ?? NO_ADDRESS, "the address", {});
+  const address = baseUrl(options.address ?? (isSpoke ? SPOKE_ADDRESS : NO_ADDRESS), "the address", {});
   const ownMachineOnly = options.clusterKeyFile === undefined && options.insecure !== true;
   const access = openAccess(options);
   const { pathname, hostname } = new URL(address);

@@ -117,7 +117,7 @@ export function createMembers(deps: MembersDeps): Members {
     name: member.name,
     addresses: member.routes,
     state: STATES[member.status],
-    ...(member.summary !== undefined && { inSync: member.isInSync }),
+    ...(member.summary !== undefined && { inSync: member.isInSync && !replica.awaitsConfirmation(member) }),
     ...(lagMs !== undefined && { lagMs }),
     joined: exchange.hasJoined(member.id),
     ...deps.factsOf(member),

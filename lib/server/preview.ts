@@ -49,7 +49,7 @@ function refusalsOf(kind: Removal, member: MemberRow, others: readonly MemberRow
 
 /** Every node has all keys, so a node that leaves hands over only the writes that the others lack. */
 function previewFullCopies(kind: Removal, member: MemberRow, others: readonly MemberRow[]): Preview {
-  const isInSync = member.asked === true ? others.some((row) => isUp(row) && row.inSync === true) : member.inSync === true;
+  const isInSync = member.asked === true ? others.some((row) => isUp(row) && row.lagMs === 0) : member.lagMs === 0;
   const afterwards = { copies: others.length, nodeFailures: Math.max(0, others.filter(isUp).length - 1) };
   return { nodes: [], bytes: kind === "forget" || isInSync ? 0 : undefined, afterwards, refusals: [], warnings: [] };
 }

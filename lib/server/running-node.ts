@@ -5,7 +5,8 @@ import type { ClusterKv } from "../core/routing/cluster-kv.ts";
 
 type OwnClientOptions = Omit<ConnectOptions, "nodes" | "fetch" | "direct" | "closeSignal">;
 
-export interface RunningNode {
+/** `await using` stops it. */
+export interface RunningNode extends AsyncDisposable {
   readonly name: string;
   /** The base URL under which the peers know this node. */
   readonly address: string;

@@ -97,7 +97,12 @@ export async function startOn(
     const { random } = resources;
     const storeOptions = { name, digestKey: DEFAULT_DIGEST_KEY, random, recentDeletionsMax: RECENT_DELETIONS_MAX, policies, stopwatch };
     const data = await openData(
-      { storage, disk, log, storeOptions: { ...storeOptions, ...(await voters?.storeOptions(storage)) } },
+      {
+        storage,
+        disk,
+        log,
+        storeOptions: { ...storeOptions, ...(disk === undefined && IN_MEMORY), ...(await voters?.storeOptions(storage)) },
+      },
       options,
     );
     const remembered = folder === undefined ? undefined : readMembersFile(folder)?.primaryName;
@@ -120,3 +125,6 @@ export async function startOn(
     throw withRecoveryAdvice(options.folder, error);
   }
 }
+
+/** In a node without a disk, the names of deleted keys then take about 15 MB. */
+const IN_MEMORY = { storedDeletionsMax: 100_000 };

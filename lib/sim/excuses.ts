@@ -9,6 +9,8 @@ export const EXCUSES = {
   "only-copy-lost": "If only one disk holds a write, losing that disk loses the write.",
   "copy-lost": "A disk that loses a write stops being a copy of it, also if a quorum, a new node or `may-stop` has counted on it.",
   "copy-moved": "While a ring moves a partition, quorums and the order of writes may not hold for it.",
+  "feed-after-loss":
+    "If a disk loses writes, a reader that has seen them can keep an outdated value of their keys until those change again.",
 
   // Counters
   "no-zero": "So does `DEL n` beside `INCR n` on a full disk.",

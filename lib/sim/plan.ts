@@ -23,6 +23,8 @@ export interface Plan {
   /** Most nodes that a fault stops while they are idle first leave their writer with a peer. */
   readonly stopsInOrder?: true;
   readonly hasManyRestarts?: true;
+  /** Readers follow the feed (checks/feed-readers.ts). */
+  readonly hasReaders?: true;
   /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
   /** Sorted by time. */
@@ -127,6 +129,7 @@ export interface PlannedFailure {
 export interface Settings {
   readonly pingEveryMs?: number;
   readonly recentDeletionsMax: number;
+  readonly storedDeletionsMax?: number;
   readonly answerBytesMax: number;
   readonly answerStepMax: number;
   readonly pushKeysMax: number;

@@ -42,12 +42,12 @@ process.on("unhandledRejection", (error) => report({ check: CRASHED, detail: Str
 // The report is deferred, so that a pending unhandled rejection comes first.
 process.on("message", (trial: Trial) => void run(trial).then((violation) => setImmediate(report, violation)));
 
-async function run({ bug, seed, faults, ring, primary, laws, scenario, plan }: Trial): Promise<TrialResult> {
+async function run({ bug, seed, faults, ring, primary, laws, scenario, plan, readers }: Trial): Promise<TrialResult> {
   Object.assign(globalThis, { plantedBug: bug });
   if (scenario !== undefined) return checkScenario(scenario);
   if (laws !== undefined) return checkLaws(typeof laws === "string" ? NAMED_LAWS[laws] : LAWS, seed);
   // Four nodes are enough for every move, and keep a run short.
-  const limits = ring !== undefined ? { faults, ring, nodes: 4 } : { faults, primary };
+  const limits = ring !== undefined ? { faults, ring, readers, nodes: 4 } : { faults, primary, readers };
   return (await simulate(plan === undefined ? generatePlan(seed, limits) : foundPlan(plan, seed))).failure ?? {};
 }
 

@@ -6,6 +6,8 @@ export interface Mutant {
   readonly file: string;
   readonly find: string;
   readonly replace: string;
+  /** Readers follow the feed. */
+  readonly readers?: true;
   /** Restricts the simulation to the faults that expose the bug, to save time. Default: all faults. */
   readonly faults?: readonly FaultName[];
   /** The bug shows only in rings, or only in those with zones. */

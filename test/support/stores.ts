@@ -30,8 +30,16 @@ export interface TestStoreOptions extends Partial<Omit<StoreOptions, "name">> {
 export async function openTestStore(name: string, options: TestStoreOptions = {}): Promise<TestStore> {
   const storage = options.storage ?? createMemoryStorage();
   const random: Random = options.random ?? createRandom([...name].reduce((sum, letter) => 31 * sum + letter.charCodeAt(0), 7));
-  const { digestKey = DEFAULT_DIGEST_KEY, recentDeletionsMax = 1000, policies, history } = options;
-  const { store, rebuilt, healed } = await openStore(storage, { name, digestKey, random, recentDeletionsMax, policies, history });
+  const { digestKey = DEFAULT_DIGEST_KEY, recentDeletionsMax = 1000, storedDeletionsMax, policies, history } = options;
+  const { store, rebuilt, healed } = await openStore(storage, {
+    name,
+    digestKey,
+    random,
+    recentDeletionsMax,
+    storedDeletionsMax,
+    policies,
+    history,
+  });
   return {
     store,
     storage,

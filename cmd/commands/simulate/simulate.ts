@@ -104,6 +104,7 @@ export const simulateCommand = createCommand({
     const limits: PlanLimits = {
       ring: values.zones === true ? "zones" : isRing,
       primary: values.voters === true ? "voters" : values.primary,
+      readers: "some",
       nodes: values.nodes === undefined ? undefined : integer("nodes", values.nodes, 1, isRing ? 20 : 9),
       operations: values.ops === undefined ? undefined : integer("ops", values.ops, 0, 10_000),
       faults:

@@ -32,6 +32,8 @@ export interface RangeRequest {
   readonly limit?: number | undefined;
   /** Reads the past. */
   readonly revision?: number | undefined;
+  /** Only keys that were last changed at this revision or later. */
+  readonly minModRevision?: number | undefined;
   readonly descending?: boolean | undefined;
   readonly keysOnly?: boolean | undefined;
   readonly countOnly?: boolean | undefined;
@@ -125,6 +127,7 @@ export function encodeRange(request: RangeRequest): object {
     range_end: base64(request.end),
     limit: request.limit,
     revision: request.revision,
+    min_mod_revision: request.minModRevision,
     sort_order: request.descending === true ? "DESCEND" : undefined,
     keys_only: request.keysOnly,
     count_only: request.countOnly,

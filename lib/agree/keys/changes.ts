@@ -81,22 +81,26 @@ export class Changes {
   }
 
   #deliver(events: readonly WatchEvent[]): void {
-    const { link, leases, names } = this.#backend;
-    for (const [at, { isDelete, kv }] of events.entries()) {
-      const key = nameAfter(names.keys, kv);
-      if (key === undefined) continue;
-      const record = isDelete ? undefined : decodeRecord(kv);
-      const value = record && viewOf(link.clusterId, key, record, leases.remainingMs(record));
-      // A client's deletion shares its revision with a marker, whereas a lease has only one key.
-      const isAlone = [events[at - 1], events[at + 1]].every((other) => other?.kv.modRevision !== kv.modRevision);
-      const kind = value !== undefined ? "put" : isAlone ? "expire" : "delete";
-      const event: KvEvent = { kind, key, value, token: value?.token ?? tokenOf(key, tagOf(link.clusterId, 0)) };
-      for (const { prefix, watcher } of this.#watchers) if (isUnder(key, prefix)) isolated(() => watcher.onEvent(event));
-    }
+    for (const event of eventsOf(this.#backend, events))
+      for (const { prefix, watcher } of this.#watchers) if (isUnder(event.key, prefix)) isolated(() => watcher.onEvent(event));
   }
 }
 
-function isUnder(key: string, prefix: string): boolean {
+/** The changes of agreed keys among etcd's events, which must have whole revisions. */
+export function eventsOf({ link, leases, names }: EtcdAccess, events: readonly WatchEvent[]): KvEvent[] {
+  return events.flatMap(({ isDelete, kv }, at) => {
+    const key = nameAfter(names.keys, kv);
+    if (key === undefined) return [];
+    const record = isDelete ? undefined : decodeRecord(kv);
+    const value = record && viewOf(link.clusterId, key, record, leases.remainingMs(record));
+    // A client's deletion shares its revision with a marker, whereas a lease has only one key.
+    const isAlone = [events[at - 1], events[at + 1]].every((other) => other?.kv.modRevision !== kv.modRevision);
+    const kind = value !== undefined ? "put" : isAlone ? "expire" : "delete";
+    return { kind, key, value, token: value?.token ?? tokenOf(key, tagOf(link.clusterId, 0)) };
+  });
+}
+
+export function isUnder(key: string, prefix: string): boolean {
   return key.startsWith(prefix) && (!key.startsWith(OTHER_DATABASES) || prefix.startsWith(OTHER_DATABASES));
 }
 

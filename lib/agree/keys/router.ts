@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { binaryPrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
+import type { FeedSource } from "../../core/interface/feed.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { KeyOperation } from "../../core/interface/operation.ts";
 import type { KeyRouter, Source, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
@@ -15,8 +16,10 @@ import { THIS_PROCESS } from "../../core/interface/requester.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import { mergePages } from "../../core/routing/merged-pages.ts";
+import { AGREED_LAYOUT } from "../../core/routing/routed-feed.ts";
 import type { TransactingSource } from "../../core/transactions/transactions.ts";
 import type { EtcdKv } from "./etcd-kv.ts";
+import { readAgreedFeed } from "./feed.ts";
 import { isUnderAny } from "./prefix-rules.ts";
 import type { Prefixes } from "./prefixes.ts";
 
@@ -42,6 +45,12 @@ export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, stored: Ord
     sources(prefix) {
       if (!prefixes.isComplete) return [refusing];
       return mayHold(prefix) ? [source] : [];
+    },
+    feedOf(prefix) {
+      if (!prefixes.isComplete) throw new ConcordError("unavailable", prefixes.whyIncomplete);
+      if (!mayHold(prefix)) return undefined;
+      const read: FeedSource["read"] = async (request) => [await readAgreedFeed(etcd.backend, etcd, request)];
+      return { layout: AGREED_LAYOUT, parts: 1, hasAll: isUnderAny(prefixes.active, prefix), read };
     },
     covers: (prefix) => isUnderAny(prefixes.active, prefix),
     // A matching prefix may be added later.

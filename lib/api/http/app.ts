@@ -46,6 +46,8 @@ export interface AppDeps extends Omit<OperationDeps, "bodies" | "partHooks"> {
   readonly hash: () => string | Promise<string>;
   /** Whether a listing may lack keys. `isOwn`: this node answers it, and not another one as the primary. */
   readonly isPartial: (isOwn: boolean) => boolean;
+  /** Whether the node serves its own copy, and that has been filled. The program that embeds it then need not wait for `gate`. */
+  readonly isFilled?: () => boolean;
   /** Called for each rejected request about keys. */
   readonly onRejected: (request: RejectedRequest) => void;
   readonly log: Log;
@@ -70,7 +72,8 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
   const enter = createEntry(deps, meterOf);
   const handlerOf = bindRoutes(deps, bodies, createPartHooks(deps, meterOf));
   const once = runningOnce(bodies);
-  const afterFirstPings: Middleware = (_c, next) => (gate.isOpen ? next() : gate.opened.then(next));
+  const afterFirstPings: Middleware = (c, next) =>
+    gate.isOpen || (c.env.isInProcess === true && deps.isFilled?.() === true) ? next() : gate.opened.then(next);
   const onlyIfReady = ifReady(() => (deps.stopping.aborted ? deps.health.notReady() : deps.health.recentlyNotReady()));
   const nameRun = ring.forwardsKeys ? undefined : withHeader("concord-run", randomBytes(6).toString("hex"));
   const app = createHono();

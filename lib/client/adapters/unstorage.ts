@@ -88,7 +88,7 @@ type OnChange = (event: "update" | "remove", key: string) => unknown;
 
 /** unstorage has no equivalent of `reset`. So this keeps each key's version token, and after a reset reports the keys that differ. */
 function watchItems(store: AdaptedClient, prefix: string, callback: OnChange): Promise<() => void> {
-  const watch = (store as Connection).watch({ prefix, initial: true });
+  const watch = (store as Connection).watch({ prefix, initial: true, values: false });
   const tokens = new Map<string, string>();
   /** During a listing after a reset: the known keys that it has not reported. */
   let unlisted = new Set<string>();
@@ -105,8 +105,8 @@ function watchItems(store: AdaptedClient, prefix: string, callback: OnChange): P
     const follow = async (): Promise<void> => {
       for await (const event of watch) {
         if (event.kind === "reset") unlisted = new Set(tokens.keys());
-        else if (event.kind !== "caught-up") note(event.key, event.kind === "put" ? event.token : undefined);
-        else {
+        else if ("key" in event) note(event.key, event.kind === "put" ? event.token : undefined);
+        else if (event.kind === "caught-up") {
           for (const key of unlisted) note(key, undefined);
           hasLoaded = true;
           resolve(stop);

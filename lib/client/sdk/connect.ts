@@ -72,6 +72,7 @@ export type {
   Session,
   SessionState,
   Sibling,
+  SyncedOptions,
   UpdateCalls,
   UpdateOptions,
   Watch,

@@ -25,6 +25,7 @@ export type ClientErrorCode =
   | "key-not-found"
   | "wrong-method"
   | "wrong-type"
+  | "cannot-resume"
   | "condition-failed"
   | "too-large"
   | "url-too-long"
@@ -100,7 +101,7 @@ const PROBLEM_KINDS: ReadonlySet<string> = new Set<ClientErrorCode>([
     "url-too-long",
   ] as const),
   ...(["encoded", "internal", "damaged", "peer-failed", "overloaded", "stopping", "storage-failed"] as const),
-  ...(["too-few-copies", "behind", "disk-full", "cross-slot", "unavailable", "unknown-outcome"] as const),
+  ...(["too-few-copies", "behind", "disk-full", "cross-slot", "unavailable", "unknown-outcome", "cannot-resume"] as const),
 ]);
 
 const CODE_BY_STATUS: Readonly<Record<number, ClientErrorCode>> = { 401: "no-token", 403: "not-allowed" };

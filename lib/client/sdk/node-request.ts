@@ -4,6 +4,7 @@
  * A failure reports whether the node may have received the request. That is ruled out only if no connection was established, which browsers
  * never reveal.
  */
+import { TIMER_MS_MAX } from "../../core/durations.ts";
 import { isHandshakeError, TLS_REASONS, tlsCureFor } from "../../net/auth/tls-reason.ts";
 import { ClientError, parseErrorResponse } from "./error.ts";
 import { REPLIES_TYPE } from "./envelope.ts";
@@ -28,7 +29,7 @@ const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Rejects with a ClientError, with the signal's reason, or with an error of `fetch` that is not the network's. */
 export async function exchange(transport: Transport, node: string, request: NodeRequest): Promise<Reply> {
-  const reply = await senderOf(transport, node).request(request);
+  const reply = await (request.waitsMs ? sendingTo(transport, node)(request) : senderOf(transport, node).request(request));
   if (request.accepted.includes(reply.status)) return reply;
   throw parseErrorResponse(node, reply.status, new TextDecoder().decode(reply.bytes), reply.headers.get("concord-token") ?? undefined);
 }
@@ -53,7 +54,7 @@ function senderOf(transport: Transport, node: string): Sender {
 
 function sendingTo(transport: Transport, node: string): Send {
   return (request, onChunk) =>
-    withDeadline(request.signal, transport.timeoutMs, node, async (signal) => {
+    withDeadline(request.signal, Math.min(TIMER_MS_MAX, transport.timeoutMs + (request.waitsMs ?? 0)), node, async (signal) => {
       const response = await send(transport, node, request, signal);
       const { status, headers } = response;
       if (onChunk === undefined || status !== 200) return { node, status, headers, bytes: await readAll(response, node) };

@@ -46,7 +46,7 @@ const RECONNECTS_MAX = 2;
 /** Failures that may not occur on another node. */
 export const NODE_SPECIFIC: ReadonlySet<string> = new Set([
   ...["unreachable", "timeout", "not-a-node", "internal", "damaged", "peer-failed"],
-  ...["overloaded", "stopping", "storage-failed", "too-few-copies", "behind", "disk-full", "refused", "unavailable"],
+  ...["overloaded", "stopping", "storage-failed", "too-few-copies", "behind", "disk-full", "refused", "unavailable", "cannot-resume"],
   // New access tokens are rolled out one node at a time.
   "no-token",
 ]);

@@ -15,12 +15,15 @@ export interface Order {
   /** `work` must not throw, but reject. */
   run<T>(keys: readonly string[], kind: Exclude<Kind, "update">, signal: AbortSignal | undefined, work: Work<T>): Promise<T>;
   update<T>(key: string, signal: AbortSignal | undefined, work: (invoke: Invoke) => Promise<T>): Promise<T>;
+  /** Resolves when the client's calls so far have ended, in all databases, whatever their outcome. */
+  afterEarlierCalls(signal: AbortSignal | undefined): Promise<unknown>;
 }
 
 /** For the steps of a call that already has its turn. */
 export const AT_ONCE: Order = {
   run: (_keys, _kind, _signal, work) => work(),
   update: (_key, _signal, work) => work((callback) => callback()),
+  afterEarlierCalls: () => Promise.resolve(),
 };
 
 const STEP_BACK_AFTER_MS = 1_000;
@@ -92,6 +95,7 @@ export function createOrders(nodeCount: number): Orders {
       return queue.run(names, isSession ? "other" : kind, signal, work);
     },
     update: (key, signal, work) => update(`${database}/${key}`, signal, work),
+    afterEarlierCalls: (signal) => Promise.all(queue.busyKeys.map((name) => queue.run([name], "other", signal, () => Promise.resolve()))),
   });
 }
 

@@ -70,6 +70,11 @@ export class CallQueue {
     this.#nodeCount = nodeCount;
   }
 
+  /** The keys with calls that have not ended. */
+  get busyKeys(): string[] {
+    return [...this.#lastGroups.keys()];
+  }
+
   /** `keys` must be distinct. An aborted call rejects at once, but keeps its place, and does nothing there. */
   run<T>(keys: readonly string[], kind: Kind, signal: AbortSignal | undefined, work: Work<T>): Promise<T> {
     return new Promise((resolve, reject) => {

@@ -12,6 +12,8 @@ export interface NodeRequest {
   readonly accepted: readonly number[];
   /** Default: by the method. */
   readonly onlyReads?: boolean;
+  /** The node may hold the request for this long. It then takes no place among the requests in flight. */
+  readonly waitsMs?: number;
   readonly turn?: Turn | undefined;
 }
 

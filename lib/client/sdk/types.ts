@@ -192,11 +192,20 @@ export interface LiveWatchOptions extends WatchOptions {
   readonly onState?: ((state: WatchState) => void) | undefined;
   /** Once the watch has opened, it keeps reconnecting while nodes refuse its access token, instead of throwing. Default: false. */
   readonly retryDenied?: boolean | undefined;
+  /** With false, the `value` of each `put` is undefined, and is not transferred. Default: true. */
+  readonly values?: boolean | undefined;
 }
 
 export interface InitialWatchOptions extends Omit<LiveWatchOptions, "retryDenied"> {
   /** Begins with the present keys: see {@link KeyEvent}. Like a mirror, the watch then waits for a refused access token to work again. */
   readonly initial: true;
+  /** The last `checkpoint` that was saved for this prefix and database. The watch then begins with the keys that have changed since. */
+  readonly since?: string | undefined;
+}
+
+export interface SyncedOptions extends CallOptions {
+  /** The names or addresses of the peers that must all have the data. Default: one configured peer that is no spoke. */
+  readonly with?: string | readonly string[] | undefined;
 }
 
 export interface MirrorOptions extends WatchOptions {
@@ -280,11 +289,13 @@ export type Change<T, K extends string = string> =
 /**
  * One event from `watch({ initial: true })`, whose puts always have their value. First comes a `put` for each present key, mixed with any
  * changes, and then `caught-up`. After a `reset` that is repeated: a key that has no `put` before the next `caught-up` is gone.
+ * Save each `checkpoint` once the events before it are handled, and pass the last one as `since` to resume.
  */
 export type KeyEvent<T, K extends string = string> =
   | (Extract<Change<T, K>, { readonly kind: "put" }> & { readonly value: T })
   | Exclude<Change<T, K>, { readonly kind: "put" }>
-  | { readonly kind: "caught-up" };
+  | { readonly kind: "caught-up" }
+  | { readonly kind: "checkpoint"; readonly checkpoint: string };
 
 /** A stream of changes. Consume it with `for await`. */
 export interface Watch<T, K extends string = string, E = Change<T, K>> extends AsyncIterable<E> {
@@ -394,7 +405,7 @@ export interface PeerState {
   readonly name: string;
   readonly address: string;
   readonly status: "unknown" | "alive" | "suspect" | "dead";
-  /** Whether the peer stores the same data. Undefined before the first comparison. */
+  /** Whether the peer stores the same data, and has confirmed this node's writes. Undefined before the first comparison. */
   readonly inSync: boolean | undefined;
 }
 
@@ -479,8 +490,8 @@ export interface Calls<S> {
   list<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<RangeOptions, P>): AsyncIterable<Entry<T, K>>;
   list<T>(options?: RangeOptions): AsyncIterable<Entry<T, Key<S>>>;
   /** Streams changes from now on. Reconnects automatically, and fails over if the node is down or cut off from its peers. */
-  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<WatchOptions, P>): Watch<T, K>;
-  watch<T>(options?: WatchOptions): Watch<T, Key<S>>;
+  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<WatchOptions, P>): Watch<T, K> & Disposable;
+  watch<T>(options?: WatchOptions): Watch<T, Key<S>> & Disposable;
 }
 
 export interface ManyCalls<S = Record<string, unknown>> {
@@ -547,17 +558,18 @@ export interface Connection<S = Record<string, unknown>>
   database<Other = S>(database: number): Connection<Other>;
   /** Counts keys without reading their values. */
   count(options?: CountOptions): Promise<Counted>;
-  /** Streams the present keys, `caught-up`, and then the changes. It misses nothing in between. */
+  /** Streams the present keys, `caught-up`, and then the changes. It misses nothing in between, and can resume from a checkpoint. */
+  watch(options: InitialWatchOptions & { readonly values: false }): LiveWatch<undefined, Key<S>, KeyEvent<undefined, Key<S>>> & Disposable;
   watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(
     options: Prefixed<InitialWatchOptions, P>,
-  ): LiveWatch<T, K, KeyEvent<T, K>>;
-  watch<T>(options: InitialWatchOptions): LiveWatch<T, Key<S>, KeyEvent<T, Key<S>>>;
+  ): LiveWatch<T, K, KeyEvent<T, K>> & Disposable;
+  watch<T>(options: InitialWatchOptions): LiveWatch<T, Key<S>, KeyEvent<T, Key<S>>> & Disposable;
   /** Streams changes from now on. Reconnects automatically, and fails over if the node is down or cut off from its peers. */
-  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<LiveWatchOptions, P>): LiveWatch<T, K>;
-  watch<T>(options?: LiveWatchOptions): LiveWatch<T, Key<S>>;
+  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<LiveWatchOptions, P>): LiveWatch<T, K> & Disposable;
+  watch<T>(options?: LiveWatchOptions): LiveWatch<T, Key<S>> & Disposable;
   /** Returns a local map of the keys with a prefix, which updates itself. Await its `ready` before reading it. */
-  mirror<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<MirrorOptions, P>): Mirror<T, K>;
-  mirror<T>(options?: MirrorOptions): Mirror<T, Key<S>>;
+  mirror<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<MirrorOptions, P>): Mirror<T, K> & Disposable;
+  mirror<T>(options?: MirrorOptions): Mirror<T, Key<S>> & Disposable;
   /**
    * Waits for the lock, and renews it until it is released. A cluster needs voters, or the name an agreed prefix. Rejects with
    * `condition-failed` if another client still holds it after `waitMs`.
@@ -565,6 +577,8 @@ export interface Connection<S = Record<string, unknown>>
   lock(name: string, options?: LockOptions): Promise<Lock>;
   /** Returns the state of the responding node and its view of its peers. */
   status(options?: CallOptions): Promise<NodeState>;
+  /** Resolves when the hub, or the named peers, hold all that the node had after the earlier calls. It waits while they are away. */
+  synced(options?: SyncedOptions): Promise<void>;
   /**
    * Starts a session, or resumes one from `save()`. A session guarantees read-your-writes and monotonic reads for each key, on any node.
    *

@@ -36,7 +36,7 @@ export const WITH_STRINGS: ValueCodec = {
   ...AS_JAVASCRIPT,
   decode: (bytes, contentType) => textOfType(contentType, bytes) ?? decodeValue(bytes, contentType),
   valueOf(wire) {
-    const value = wire.value === undefined ? undefined : valueOf(wire);
+    const value = valueOf(wire);
     return value instanceof Uint8Array ? (textOfType(typeOf(wire), value) ?? value) : value;
   },
 };
@@ -148,6 +148,7 @@ export interface WireValue {
 }
 
 export function valueOf({ value, contentType, encoding }: WireValue): unknown {
+  if (value === undefined) return undefined;
   if (encoding === "base64") return bytesOf(String(value));
   // Non-JSON text arrives as a string. Return bytes, as `get` does.
   return contentType === undefined || isJson(contentType) ? value : new TextEncoder().encode(String(value));

@@ -56,7 +56,7 @@ export interface FollowOptions extends LiveWatchOptions {
 
 /** Yields the watch's events as converted by `read`, skipping those for which it returns undefined. */
 export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (event: StreamEvent) => T | undefined): EventFollower<T> {
-  const { prefix = "", prefixes, after, signal, onState, onBreak, retryDenied } = options;
+  const { prefix = "", prefixes, after, signal, onState, onBreak, retryDenied, values } = options;
   const controller = new AbortController();
   const stop = (): void => controller.abort(signal?.reason);
   if (signal?.aborted === true) stop();
@@ -69,7 +69,7 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
     state = next;
     onState?.(next);
   };
-  const path = `/v1/watch${queryOf({ prefix, prefixes: prefixes && JSON.stringify(prefixes) })}`;
+  const path = `/v1/watch${queryOf({ prefix, prefixes: prefixes && JSON.stringify(prefixes), values: values === false && "false" })}`;
   const open = async (lastId: string | undefined): Promise<Stream> => {
     const headers = lastId === undefined ? {} : { "last-event-id": lastId };
     stream = await nodes.open({ method: "GET", path, headers, signal: controller.signal, accepted: [200] }, IDLE_TIMEOUT_MS);
@@ -151,7 +151,7 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
 }
 
 /** Returns a function that prefers the next node. It returns false once all have been tried in quick succession. */
-function createMover(nodes: Nodes): (from: string) => boolean {
+export function createMover(nodes: Nodes): (from: string) => boolean {
   const { addresses } = nodes;
   let moves = 0;
   let movedMs = 0;
@@ -229,7 +229,7 @@ export function watchConnectivity(
   return () => polling.abort();
 }
 
-async function findBetterConnected(nodes: Nodes, watched: string, share: number, signal: AbortSignal): Promise<string | undefined> {
+export async function findBetterConnected(nodes: Nodes, watched: string, share: number, signal: AbortSignal): Promise<string | undefined> {
   const others = nodes.addresses.filter((address) => address !== watched);
   const shares = await Promise.all(others.map((address) => reachableShare(nodes, address, signal, 0)));
   const best = Math.max(...shares);

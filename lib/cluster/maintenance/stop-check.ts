@@ -22,6 +22,9 @@ const RESUME_MS = 10_000;
 /** A stop within this time of a question continues even a finished proof, because it has no time for a long one. */
 const STOP_RESUME_MS = 60_000;
 
+/** A peer is asked for its receipt only for some seconds after each request. */
+const HURRY_EVERY_MS = 1_000;
+
 const UNFIT_CLAUSES: Readonly<Record<Unfit, string>> = {
   leaving: "is stopping or leaving",
   full: "has a full disk",
@@ -69,6 +72,32 @@ export class StopCheck {
   askBeforeStop(): StopQuestion {
     this.#node.replica.isStopping = true;
     return this.#ask({ resumes: true, withinMs: STOP_RESUME_MS });
+  }
+
+  /**
+   * Begins a proof of its own, for which only the chosen peers repair. Returns a function to poll: whether each copy, as it is now, is held
+   * by one of them. A peer that is down has a gap when it returns.
+   */
+  prove(isChosen: (peer: Peer) => boolean): () => boolean {
+    const proofs = new Map(this.#copies.map((copy) => [copy, { position: copy.pusher.position, asked: new Set<Peer>() }]));
+    let hurriedMs = -Infinity;
+    const isHeld = (copy: Copy): boolean => {
+      const { position, asked } = proofs.get(copy)!;
+      const chosen = holdersOf(copy).filter(isChosen);
+      for (const peer of chosen) if (!asked.has(peer) && this.#node.primary?.route !== "here") copy.pusher.requireRepair(peer.address);
+      for (const peer of chosen) asked.add(peer);
+      return chosen.some((peer) => this.#heldBy(peer, copy) >= position);
+    };
+    return () => {
+      // A ring gives up a copy only on a receipt.
+      const current = new Set(this.#copies);
+      for (const copy of proofs.keys()) if (!current.has(copy) || isHeld(copy)) proofs.delete(copy);
+      const { monotonicMs } = this.#clock.now();
+      if (proofs.size === 0 || monotonicMs - hurriedMs < HURRY_EVERY_MS) return proofs.size === 0;
+      hurriedMs = monotonicMs;
+      this.#hurry();
+      return false;
+    };
   }
 
   /** Undefined if the peer's copy counts. A node that has no disk itself may rely on another one without. */

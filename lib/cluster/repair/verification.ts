@@ -205,12 +205,12 @@ export class ReceivedDots {
   }
 
   /** Merges an entry from the peer. An entry has all values of its key, so it overrides what was recorded for that key earlier. */
-  merge(entry: WireEntry, theirContext: Context, nowMs: number): MergeOutcome {
+  merge(entry: WireEntry, theirContext: Context, nowMs: number, deletions = NO_DELETIONS): MergeOutcome {
     checkDiskSpace(this.#store.reader, entry);
     this.#merging = true;
     try {
       const { counter } = this.#store;
-      const outcome = this.#store.merge(entry, theirContext, nowMs);
+      const outcome = this.#store.merge(entry, theirContext, nowMs, "told", deletions);
       // Resolving concurrent touches is a write of this node.
       if (this.#store.counter !== counter) this.#removedFrom.add(entry.key);
       if (this.#removedFrom.size > 0 && this.#removedFrom.has(entry.key)) this.#keys.add(entry.key);
@@ -239,3 +239,5 @@ export class ReceivedDots {
     return this.#store.recentRemovals.stillHeldBy(theirs, this.#keys);
   }
 }
+
+const NO_DELETIONS = new Context();

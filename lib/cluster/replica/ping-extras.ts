@@ -18,6 +18,12 @@ export function withPingExtras(outputs: Output[], extrasOf: (output: PingOutput)
   });
 }
 
+/** Tells the peers that they must store the names of deleted keys too. */
+export function withFeedExtra(outputs: Output[], data: { readonly copies: Iterable<{ readonly store: Store }> }): Output[] {
+  const isWanted = outputs.some(isPingOrPong) && Iterator.from(data.copies).some(({ store }) => store.feed.isWanted);
+  return isWanted ? withPingExtras(outputs, () => ({ hasFeed: true })) : outputs;
+}
+
 /** Empty unless one of the copies has equal siblings. */
 export function duplicatesExtra(copies: readonly (readonly [Partition, Store])[]): Pick<Extras, "duplicates"> {
   const some = copies.map(([partition, store]) => [partition, store.duplicates.total] as const).filter(([, { count }]) => count > 0);

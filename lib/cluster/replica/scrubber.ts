@@ -106,7 +106,10 @@ export class Scrubber {
   onTick(): Output[] {
     const { quarantine } = this.#store;
     quarantine.reviewSome();
-    const outputs = quarantine.takeDeleted().map((key): Output => ({ type: "event", event: { kind: "lost-deleted", key } }));
+    const deleted = quarantine.takeDeleted();
+    // The feed has left these keys out meanwhile.
+    for (const key of deleted) this.#store.notice(key);
+    const outputs = deleted.map((key): Output => ({ type: "event", event: { kind: "lost-deleted", key } }));
     const { size, healed } = quarantine;
     if (size > 0 || healed === this.#healedReported) return outputs;
     this.#healedReported = healed;

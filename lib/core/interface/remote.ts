@@ -21,6 +21,7 @@ import type {
   KvWhy,
   KvWriteOptions,
 } from "./kv.ts";
+import type { FeedSource } from "./feed.ts";
 import type { KeyOperation, LocalKv } from "./operation.ts";
 import type { Requester } from "./requester.ts";
 
@@ -176,6 +177,8 @@ export interface KeyRouter<Operation = KeyOperation> {
   sources(prefix: string): readonly Source<Operation>[];
   /** A source that lists the keys of `copies` copies of each key. If fewer answer, it lists what they have, and calls `onTooFew`. */
   quorumList?(prefix: string, copies: number, onTooFew: () => void): Source<Operation>;
+  /** The feed of the keys with this prefix that this router claims, if it claims any. Without this method, there is no feed. */
+  feedOf?(prefix: string): FeedSource | undefined;
   /** Whether this router has a source for every key with this prefix. The local store and later routers are then not asked. */
   covers?(prefix: string): boolean;
   /**

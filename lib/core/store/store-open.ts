@@ -30,6 +30,7 @@ import {
   ENTRY,
   entryAt,
   EXPIRY,
+  FORGOTTEN,
   HORIZONS,
   INDEX,
   indexAt,
@@ -70,6 +71,8 @@ export interface Opened {
 /** Throws ConcordError: `malformed` for an entry that cannot be decoded, or an error from the storage. */
 export async function openStore(storage: Storage, options: StoreOptions): Promise<Opened> {
   const isRescued = valueAt(storage, UNCHECKED) !== undefined;
+  // The names of some deletions may be missing too.
+  if (isRescued) await clear(storage, FORGOTTEN);
   let loaded = await load(storage, options, isRescued);
   const rebuilt = loaded.problem;
   if (isRescued || rebuilt !== undefined) await options.beforeCorrection?.();
@@ -141,7 +144,7 @@ async function rebuild(storage: Storage, options: StoreOptions): Promise<void> {
   const known = recordedMeta(storage);
   await storage.write([{ key: META, value: undefined }]);
   await markLost(storage);
-  for (const prefix of [CONTEXT, INDEX, EXPIRY, SEVERAL, TOTALS]) await clear(storage, prefix);
+  for (const prefix of [CONTEXT, INDEX, EXPIRY, SEVERAL, TOTALS, FORGOTTEN]) await clear(storage, prefix);
   const sameKey = known?.keyFingerprint === shortHash(options.digestKey, EMPTY);
   const sums: Sums = { tally: new Tally(options.digestKey), stamp: known?.stamp ?? STAMP_ZERO };
   let batch: StorageChange[] = [];

@@ -14,3 +14,8 @@ export function canReadZeroOf(key: EntryKey, level: { readonly isCurrent: boolea
 export function canFillInValues(level: { readonly isCurrent: boolean }): boolean {
   return level.isCurrent;
 }
+
+/** It refuses a whole forwarded request that asks for changes, with the calls of other clients in it. */
+export function canForwardFeed(level: { readonly isCurrent: boolean }): boolean {
+  return level.isCurrent;
+}

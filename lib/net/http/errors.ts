@@ -32,6 +32,11 @@ export const PROBLEM_KINDS = {
   timeout: { status: 408, title: "The request arrived too slowly", hint: "Send it again without pauses." },
   "wrong-type": { status: 409, title: "The key holds another type", hint: "Nothing was written. Use the key's type, or another key." },
   "still-needed": { status: 409, title: "The node must not be stopped now", hint: "Keep it running, and ask again." },
+  "cannot-resume": {
+    status: 410,
+    title: "The node cannot continue from the checkpoint",
+    hint: "Ask another node. If none can, discard the checkpoint, and list all keys again by omitting since.",
+  },
   "condition-failed": { status: 412, title: "Precondition failed", hint: "Read the key again, and retry with its current ETag." },
   "too-large": {
     status: 413,

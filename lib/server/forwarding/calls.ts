@@ -2,10 +2,11 @@
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { CollectionError, type CollectionErrorReason } from "../../core/interface/collections.ts";
+import type { FeedOutcome, FeedRequest } from "../../core/interface/feed.ts";
 import type { RankResult, RankOptions, KvHolder, KvOperation } from "../../core/interface/kv.ts";
 import type { PrimaryNode } from "../../core/interface/primary.ts";
 import type { RemoteRangeOptions, RemoteReadOptions, RemoteWriteOptions } from "../../core/interface/remote.ts";
-import type { SentEvent, SentListing, SentReceipt, SentSnapshot, SentWhy } from "./values.ts";
+import type { SentEvent, SentListing, SentReceipt, SentSnapshot, SentValue, SentWhy } from "./values.ts";
 
 export const FORWARD_PATH = "/peer/ring/forward";
 
@@ -41,6 +42,7 @@ export type KeyCall =
   | { readonly method: "holders"; readonly key: string }
   | { readonly method: "list"; readonly scope: Scope; readonly options: RemoteRangeOptions }
   | { readonly method: "conflicts"; readonly scope: Scope; readonly options: RemoteRangeOptions }
+  | { readonly method: "changes"; readonly scope: Scope; readonly request: FeedRequest }
   | { readonly method: "count"; readonly scope: Scope; readonly options: RankOptions };
 
 export interface WatchCall {
@@ -78,6 +80,7 @@ interface Results {
   readonly holders: KvHolder[];
   readonly list: SentListing;
   readonly conflicts: SentListing;
+  readonly changes: FeedOutcome<SentValue>[];
   readonly count: RankResult;
   readonly address: ClientAddress;
   readonly open: string;

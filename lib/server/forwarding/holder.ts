@@ -15,7 +15,17 @@ import { keepPage } from "../../core/routing/kept-pages.ts";
 import { localSource } from "../../core/routing/local-source.ts";
 import type { Assembled } from "../parts.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope, type WatchCall } from "./calls.ts";
-import { mapListing, mapReceipt, mapSnapshot, mapWhy, sentValue, withoutVersion, type SentEvent, type SentValue } from "./values.ts";
+import {
+  mapListing,
+  mapOutcome,
+  mapReceipt,
+  mapSnapshot,
+  mapWhy,
+  sentValue,
+  withoutVersion,
+  type SentEvent,
+  type SentValue,
+} from "./values.ts";
 
 export interface HolderDeps {
   readonly stores: Pick<PartitionStores, "partitions" | "partitionOf" | "isServing">;
@@ -109,6 +119,12 @@ export class Holder {
       case "conflicts": {
         const page = this.#deps.kv.within(this.#partitionsOf(call.scope))[call.method](call.options);
         return mapListing(keepPage(page), senderFor(call.options));
+      }
+      case "changes": {
+        const { feed } = this.#deps.kv;
+        await feed.prepare(this.#partitionsOf(call.scope));
+        const outcomes = feed.read(call.request, this.#partitionsOf(call.scope));
+        return outcomes.map((outcome) => mapOutcome(outcome, senderFor({ omitsLargeCollections: true })));
       }
       case "count":
         return this.#count(call.scope, call.options);

@@ -2,9 +2,12 @@
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { userKeyOf } from "../../core/data/reserved-keys.ts";
+import type { FeedSource } from "../../core/interface/feed.ts";
 import type { KeyRouter, KeyWatcher, Source } from "../../core/interface/remote.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { allPartitions, slotOf } from "../../core/partitions/slots.ts";
+import { canForwardFeed } from "../../core/wire/release-14.ts";
+import { ringFeedOf } from "./feed.ts";
 import type { RingServers } from "./ring-servers.ts";
 import { listCopies, sourceOf } from "./sources.ts";
 import { RingWatch } from "./watch.ts";
@@ -15,6 +18,7 @@ const WITH_TAG = /^[^{]*\{[^}]+\}/;
 export class RingRouter implements KeyRouter {
   readonly #stores: PartitionStores;
   readonly #servers: RingServers;
+  readonly #level: { readonly isCurrent: boolean };
   readonly #watches = new Set<RingWatch>();
   readonly #byPartition = new Map<Partition, Source>();
   /** The number of partitions that those sources were made for. A node without data may still change it. */
@@ -22,7 +26,8 @@ export class RingRouter implements KeyRouter {
   /** The sources of the last list. A pager recognises them, and keeps what they have sent. */
   #listed = new Map<string, Source>();
 
-  constructor(stores: PartitionStores, servers: RingServers) {
+  constructor(stores: PartitionStores, servers: RingServers, level: { readonly isCurrent: boolean }) {
+    this.#level = level;
     this.#stores = stores;
     this.#servers = servers;
   }
@@ -54,6 +59,11 @@ export class RingRouter implements KeyRouter {
   quorumList(prefix: string, copies: number, onTooFew: () => void): Source {
     const scope = { partitions: this.#partitionsOf(prefix), total: this.#stores.partitions };
     return { ...this.#sourceOf(scope.partitions), list: (options) => listCopies(this.#servers, scope, options, { copies, onTooFew }) };
+  }
+
+  feedOf(prefix: string): FeedSource {
+    const scope = { partitions: this.#partitionsOf(prefix), total: this.#stores.partitions };
+    return ringFeedOf(this.#servers, scope, canForwardFeed(this.#level));
   }
 
   /** The local store lists all partitions that it serves, also those for which another holder is preferred. */

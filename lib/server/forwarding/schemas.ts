@@ -15,6 +15,9 @@ const range = v.object({
   separator: v.optional(v.union([v.string(), v.array(v.string())])),
 });
 
+const positions = v.array(v.object({ head: v.string(), base: v.string() }));
+const feedRequest = v.object({ prefix: v.string(), since: v.optional(positions), limit: v.number(), bytesMax: v.number() });
+
 const keyCalls = [
   v.object({
     method: v.literal("read"),
@@ -32,6 +35,7 @@ const keyCalls = [
   v.object({ method: v.literal("hand-over"), to: text }),
   v.object({ method: v.picklist(["why", "holders"]), key: v.string() }),
   v.object({ method: v.picklist(["list", "conflicts"]), scope, options: range }),
+  v.object({ method: v.literal("changes"), scope, request: feedRequest }),
   v.object({ method: v.literal("count"), scope, options: v.object({ prefix: text, start: text, rank: v.optional(whole) }) }),
 ] as const;
 

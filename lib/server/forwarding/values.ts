@@ -5,6 +5,7 @@ import { CollectionView } from "../../core/collections/view.ts";
 import { resolvesOf } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Collection, CollectionResult, CollectionMember } from "../../core/interface/collections.ts";
+import type { FeedOutcome } from "../../core/interface/feed.ts";
 import type { KvEvent, KvListing, KvValue, KvWhy, KvWhyWrite } from "../../core/interface/kv.ts";
 import type { RemoteReceipt, RemoteSnapshot } from "../../core/interface/remote.ts";
 
@@ -109,6 +110,11 @@ export function mapReceipt<A, B>({ changed, tokens, tags, copies, collections, v
 
 export function mapListing<A, B>(page: Listing<A>, convert: Convert<A, B>): Listing<B> {
   return { ...page, entries: page.entries.map(({ key, value }) => ({ key, value: convert(value) })) };
+}
+
+export function mapOutcome<A, B>(outcome: FeedOutcome<A>, convert: Convert<A, B>): FeedOutcome<B> {
+  if (outcome.kind !== "page") return outcome;
+  return { ...outcome, changes: outcome.changes.map((change) => ({ ...change, value: mapValues([change.value], convert)[0] })) };
 }
 
 export function mapWhy<A, B>(why: Why<A>, convert: Convert<A, B>): Why<B> {

@@ -37,7 +37,7 @@ export function ringForwardingOf(deps: ForwardingDeps, lag: Lag | undefined, opt
   const hasPrimaries = primarySettingsOf(options) !== undefined;
   const { forwarding, holder, inbox, servers, router } = createForwarding(deps, options, ring.stores, (own, client) => {
     const finder = new RingServers(ring, own, client, () => replica.self.id, hasPrimaries, lag);
-    return { servers: finder, router: new RingRouter(ring.stores, finder) };
+    return { servers: finder, router: new RingRouter(ring.stores, finder, replica.members.level) };
   });
   return {
     ...forwarding,

@@ -34,9 +34,22 @@ export interface PlanLimits {
   readonly ring?: boolean | "zones" | undefined;
   /** The nodes run with `--primary`, or with `--voters`. */
   readonly primary?: boolean | "voters" | undefined;
+  /** Readers follow the feed: in every seed, or in those that choose them. */
+  readonly readers?: true | "some" | undefined;
 }
 
+/** Readers switch the feed on, which changes repairs. So a third of the seeds has none, and neither have the low ones that the lessons show. */
+const READERS_FROM_SEED = 1_000_000_000;
+
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
+  const plan = generateWithoutReaders(seed, limits);
+  const prng = new Prng(`readers ${seed}`);
+  const isChosen = prng.chance(2 / 3) && seed >= READERS_FROM_SEED;
+  if (limits.readers === undefined || (limits.readers === "some" && !isChosen)) return plan;
+  return { ...plan, hasReaders: true, settings: { ...plan.settings, storedDeletionsMax: prng.pick([8, 10_000, 10_000]) } };
+}
+
+function generateWithoutReaders(seed: number, limits: PlanLimits): Plan {
   const plan = generatePlanOfKind(seed, limits);
   return stopsInOrder(seed) ? { ...plan, stopsInOrder: true } : plan;
 }

@@ -10,7 +10,8 @@ function linesOf(t: ExecutionContext, watch: Watch<unknown, string, KeyEvent<unk
   const lines: string[] = [];
   const collect = async (): Promise<void> => {
     for await (const event of watch)
-      lines.push([event.kind, "key" in event ? event.key : [], "value" in event ? JSON.stringify(event.value) : []].flat().join(" "));
+      if (event.kind !== "checkpoint")
+        lines.push([event.kind, "key" in event ? event.key : [], "value" in event ? JSON.stringify(event.value) : []].flat().join(" "));
   };
   const collecting = collect();
   t.teardown(async () => {
@@ -20,11 +21,11 @@ function linesOf(t: ExecutionContext, watch: Watch<unknown, string, KeyEvent<unk
   return lines;
 }
 
-/** Holds back the node's answer to the first listing until `release`. */
+/** Makes the nodes look as if they had no feed, and holds back the answer to the first listing until `release`. */
 function holdingFirstListing() {
   const held = { isHeld: false, release: (): void => undefined };
   const holding: Fetch = async (input, init) => {
-    const response = await fetch(input, init);
+    const response = await fetch(input.replace("/v1/changes", "/v1/unknown"), init);
     if (held.isHeld || !input.includes("/v1/kv?")) return response;
     const text = await response.text();
     held.isHeld = true;
@@ -47,7 +48,7 @@ test("a watch reports the present keys of all pages, that it has caught up, and 
   t.deepEqual(states, ["live"]);
 });
 
-test("a listing that is older than a reported change does not undo it", async (t) => {
+test("without a feed, a listing that is older than a reported change does not undo it", async (t) => {
   const { url } = await startTestNode(t);
   const [store, listing] = [connect(url), holdingFirstListing()];
   await store.putMany(["changed", "deleted", "kept"].map((key) => ({ key, value: 1 })));
@@ -62,7 +63,7 @@ test("a listing that is older than a reported change does not undo it", async (t
   t.deepEqual(lines, ["put changed 2", "delete deleted", "put added 2", "put kept 1", "caught-up"]);
 });
 
-test("after a failover, the keys come again without the vanished ones, and a late listing of the old node is dropped", async (t) => {
+test("without a feed, after a failover, the keys come again without the vanished ones, and a late listing of the old node is dropped", async (t) => {
   const [first, second, listing] = [await startTestNode(t), await startTestNode(t), holdingFirstListing()];
   await connect(first.url).put("listed", 1);
   await connect(second.url).put("both", 2);
@@ -124,6 +125,7 @@ test("the iteration throws a failed start and the signal's reason, and leaving i
   const store = connect((await startTestNode(t)).url);
   const enough = new AbortController();
   const events = store.watch({ initial: true, signal: enough.signal })[Symbol.asyncIterator]();
+  t.like((await events.next()).value, { kind: "checkpoint" });
   t.deepEqual((await events.next()).value, { kind: "caught-up" });
   const waiting = events.next();
   enough.abort(new Error("enough"));

@@ -107,7 +107,7 @@ test("the stores share the lists of recent changes, and one store may use all of
   const [hot, cold] = [stores.get(0)!, stores.get(1)!];
   cold.put("cold", json("1"), 5);
   const { dot } = cold.remove("cold", undefined, 5)!;
-  t.deepEqual([...cold.recentDeletions], [{ dot, key: "cold" }]);
+  t.deepEqual([...cold.recentDeletions], [{ dot, key: "cold", isOwnDot: true }]);
   t.true(cold.recentDeletions.listsAll(cold.context));
   for (let n = 0; n < 1000; n++) {
     hot.put("hot", json("1"), 5);

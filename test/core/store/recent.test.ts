@@ -20,13 +20,13 @@ test("deletions: the list is bounded and evicts the oldest first", (t) => {
     [a2, "l"],
     [a3, "k"],
   ] as const)
-    deletions.add(dot, key);
+    deletions.add({ dot, key, isOwnDot: true });
   t.is(deletions.size, 2);
   t.deepEqual(
     [...deletions],
     [
-      { dot: a2, key: "l" },
-      { dot: a3, key: "k" },
+      { dot: a2, key: "l", isOwnDot: true },
+      { dot: a3, key: "k", isOwnDot: true },
     ],
   );
 });
@@ -34,27 +34,27 @@ test("deletions: the list is bounded and evicts the oldest first", (t) => {
 test("deletions: a range of counters is returned in order, also after evictions", (t) => {
   const deletions = new RecentDeletions(3, new Context());
   const within = (from: number, to: number): number[] => deletions.within("aaaaaaaa", from, to).map(({ dot }) => dot.counter);
-  for (const dot of [a5, a2, a4]) deletions.add(dot, "k");
+  for (const dot of [a5, a2, a4]) deletions.add({ dot, key: "k", isOwnDot: true });
   t.deepEqual([within(1, 9), within(3, 5), within(2, 2), within(3, 3)], [[2, 4, 5], [4, 5], [2], []]);
-  deletions.add(a1, "k");
-  deletions.add({ incarnation: "bbbbbbbb", counter: 3 }, "k");
+  deletions.add({ dot: a1, key: "k", isOwnDot: true });
+  deletions.add({ dot: { incarnation: "bbbbbbbb", counter: 3 }, key: "k", isOwnDot: true });
   t.deepEqual(within(1, 9), [1, 4]);
   t.deepEqual(deletions.within("cccccccc", 1, 9), []);
 });
 
 test("deletions: a limit of zero keeps nothing", (t) => {
   const deletions = new RecentDeletions(0, new Context());
-  deletions.add(a1, "k");
+  deletions.add({ dot: a1, key: "k", isOwnDot: true });
   t.is(deletions.size, 0);
 });
 
 test("deletions: the list is incomplete for a peer that lacks an evicted or earlier deletion", (t) => {
   const before = Context.of([a1]);
   const deletions = new RecentDeletions(2, before);
-  for (const dot of [a2, a3]) deletions.add(dot, "k");
+  for (const dot of [a2, a3]) deletions.add({ dot, key: "k", isOwnDot: true });
   t.false(deletions.listsAll(Context.of([a1, a3])));
   t.true(deletions.listsAll(Context.of([a2, a3])));
-  deletions.add(a4, "k");
+  deletions.add({ dot: a4, key: "k", isOwnDot: true });
   t.false(deletions.listsAll(Context.of([a2, a3])));
   t.true(deletions.listsAll(Context.of([a3, a4])));
   deletions.forget(Context.of([a6]));

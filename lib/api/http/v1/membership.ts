@@ -63,6 +63,29 @@ export function createMayStop({ mayStop, members }: OperationDeps): Operation {
   });
 }
 
+export function createSynced({ synced }: OperationDeps): Operation {
+  const text = (description: string) => v.optional(v.pipe(v.string(), v.minLength(1, "one character or more"), v.description(description)));
+  return createOperation({
+    summary: "Whether other nodes hold all that this node has",
+    description: "Waits up to 3 s until they confirm it. After 202, ask again with the ticket, so that later writes do not count.",
+    query: {
+      with: text("The names or addresses of peers, separated by commas. Default: one configured peer that is no spoke."),
+      ticket: text("From the last response."),
+    },
+    headers: {},
+    responses: {
+      200: { description: "They do.", content: { "application/json": v.object({ synced: v.literal(true) }) } },
+      202: { description: "Not yet.", content: { "application/json": v.object({ synced: v.literal(false), ticket: v.string() }) } },
+    },
+    errorStatuses: [400, 503],
+    example: "curl localhost:8001/v1/synced",
+    async handle(c, { query }) {
+      const ticket = await synced(query.with?.split(",") ?? [], query.ticket);
+      return json(c, { synced: ticket === undefined, ticket }, ticket === undefined ? 200 : 202);
+    },
+  });
+}
+
 export function createLeave({ members }: OperationDeps): Operation {
   return createOperation({
     summary: "A member leaves the cluster",

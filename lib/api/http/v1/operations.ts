@@ -2,8 +2,9 @@
 import type { Handler } from "../io/context.ts";
 import { json, respond } from "../io/response.ts";
 import { createBatch } from "./batch.ts";
+import { createChanges } from "./changes/route.ts";
 import { createClusterView } from "./cluster.ts";
-import { createForget, createLeave, createMayStop, createMemberList, createPreview } from "./membership.ts";
+import { createForget, createLeave, createMayStop, createMemberList, createPreview, createSynced } from "./membership.ts";
 import { createConflicts } from "./conflicts.ts";
 import { createCount } from "./count.ts";
 import { DOCS_HEADERS, renderDocs } from "./openapi/docs.ts";
@@ -62,10 +63,12 @@ function createKeyAndClusterOperations(deps: OperationDeps) {
     why: createWhy(deps),
     ...createLocks(deps),
     watch: createWatch(deps),
+    changes: createChanges(deps),
     events: createEvents(deps),
     cluster: createClusterView(deps),
     members: createMemberList(deps),
     mayStop: createMayStop(deps),
+    synced: createSynced(deps),
     leave: createLeave(deps),
     forget: createForget(deps),
     preview: createPreview(deps),

@@ -1,5 +1,6 @@
 /**
- * Reports the present keys with a prefix, and then their changes. A mirror and a watch with `initial` are built on this.
+ * Reports the present keys with a prefix, and then their changes. A mirror is built on this, and so is a watch with `initial` whose
+ * nodes have no feed.
  *
  * The watch opens first, and then the keys are listed on the watched node. So the watch reports every change that the listing could miss,
  * and a key that it has reported is skipped in the listing. Both run at once, because only a watch that is read leaves a failed node.

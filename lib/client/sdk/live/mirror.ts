@@ -97,7 +97,7 @@ export class LiveMap implements Mirror<unknown> {
     else if (event.kind === "caught-up") {
       this.#shown = this.#loaded;
       this.#onReady();
-    } else {
+    } else if (event.kind !== "checkpoint") {
       for (const map of isListed ? [this.#loaded] : [this.#loaded, this.#shown]) {
         if (event.kind === "put") map.set(event.key, event.value);
         else map.delete(event.key);

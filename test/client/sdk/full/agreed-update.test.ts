@@ -7,6 +7,7 @@ import { startTestNode, until } from "../../../support/nodes.ts";
 import { connect } from "../../../support/patience.ts";
 import { holds } from "../../../support/property.ts";
 import { anyCalls, checkCalls, MERGE } from "../random-calls.ts";
+import { checkResuming } from "../resuming.ts";
 import { checkUpdates } from "../support.ts";
 
 test("updates of agreed keys count, and calls keep their order", async (t) => {
@@ -18,6 +19,7 @@ test("updates of agreed keys count, and calls keep their order", async (t) => {
   });
   await until("the prefix", async () => (await send(node.url, "GET", "/status")).text.split('"state":"active"').length > 3, [node]);
   await checkUpdates(t, [node], "lock:");
+  await checkResuming(t, [node], "lock:doc/");
   const store = connect(node.url);
   // Agreed keys cannot change together with others.
   const property = fc.asyncProperty(anyCalls, async (calls) => {
