@@ -9,6 +9,7 @@ import { CONFLICT_MUTANTS } from "./mutants-of-conflicts.ts";
 import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
 import { DELIVERY_MUTANTS } from "./mutants-of-delivery.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
+import { FEED_MUTANTS } from "./mutants-of-feed.ts";
 import { FOUND_MUTANTS } from "./mutants-of-found.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
 import { MAINTENANCE_MUTANTS } from "./mutants-of-maintenance.ts";
@@ -84,8 +85,8 @@ const visibility: readonly Mutant[] = [
   {
     name: "lost entries are detected, but the context is kept",
     file: "lib/core/store/store-open.ts",
-    find: "for (const prefix of [CONTEXT, INDEX, EXPIRY, SEVERAL, TOTALS]) await clear(storage, prefix);",
-    replace: "for (const prefix of [INDEX, EXPIRY, SEVERAL, TOTALS]) await clear(storage, prefix);",
+    find: "for (const prefix of [CONTEXT, INDEX, EXPIRY, SEVERAL, TOTALS, FORGOTTEN]) await clear(storage, prefix);",
+    replace: "for (const prefix of [INDEX, EXPIRY, SEVERAL, TOTALS, FORGOTTEN]) await clear(storage, prefix);",
   },
   {
     name: "a write batch does not see its own writes",
@@ -310,6 +311,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REVERSE_POLL_MUTANTS,
   ...SHOP_MUTANTS,
   ...PEER_MUTANTS,
+  ...FEED_MUTANTS,
   ...LEAVING_MUTANTS,
   ...MAINTENANCE_MUTANTS,
   ...MOVING_MUTANTS,

@@ -19,7 +19,7 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "losses: a repair sends a lost value as the result of an older deletion",
     file: "lib/cluster/repair/answer-page.ts",
-    find: "isGone && this.#store.quarantine.isQuarantined(key)",
+    find: "quarantine.isQuarantined(key)",
     replace: "false",
     laws: "losses",
   },

@@ -15,6 +15,7 @@ import { AS_JAVASCRIPT, AS_TEXT, WITH_STRINGS, type TextOrBytes } from "./value.
 
 export { ClientError } from "./error.ts";
 export type { ClientErrorCode } from "./error.ts";
+export type { SyncedOptions } from "./synced-options.ts";
 export type { Fetch } from "./node-request.ts";
 export type {
   ChangeOptions,
@@ -72,7 +73,6 @@ export type {
   Session,
   SessionState,
   Sibling,
-  SyncedOptions,
   UpdateCalls,
   UpdateOptions,
   Watch,

@@ -3,7 +3,7 @@ import { ClientError } from "./error.ts";
 import { parseJsonReply } from "./node-request.ts";
 import type { Nodes } from "./nodes.ts";
 import type { Order } from "./order.ts";
-import type { SyncedOptions } from "./types.ts";
+import type { SyncedOptions } from "./synced-options.ts";
 import { queryOf } from "./value.ts";
 
 /** How long a node holds the request. */

@@ -7,6 +7,7 @@
 import type { Fetch } from "./node-request.ts";
 import type { Lock, LockOptions } from "./lock-types.ts";
 import type { KeyType, MemberCalls } from "./member-types.ts";
+import type { SyncedOptions } from "./synced-options.ts";
 
 export type { Lock, LockOptions };
 
@@ -201,11 +202,6 @@ export interface InitialWatchOptions extends Omit<LiveWatchOptions, "retryDenied
   readonly initial: true;
   /** The last `checkpoint` that was saved for this prefix and database. The watch then begins with the keys that have changed since. */
   readonly since?: string | undefined;
-}
-
-export interface SyncedOptions extends CallOptions {
-  /** The names or addresses of the peers that must all have the data. Default: one configured peer that is no spoke. */
-  readonly with?: string | readonly string[] | undefined;
 }
 
 export interface MirrorOptions extends WatchOptions {
@@ -490,8 +486,8 @@ export interface Calls<S> {
   list<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<RangeOptions, P>): AsyncIterable<Entry<T, K>>;
   list<T>(options?: RangeOptions): AsyncIterable<Entry<T, Key<S>>>;
   /** Streams changes from now on. Reconnects automatically, and fails over if the node is down or cut off from its peers. */
-  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<WatchOptions, P>): Watch<T, K> & Disposable;
-  watch<T>(options?: WatchOptions): Watch<T, Key<S>> & Disposable;
+  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<WatchOptions, P>): Watch<T, K>;
+  watch<T>(options?: WatchOptions): Watch<T, Key<S>>;
 }
 
 export interface ManyCalls<S = Record<string, unknown>> {

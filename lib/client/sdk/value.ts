@@ -147,8 +147,9 @@ export interface WireValue {
   readonly encoding?: string;
 }
 
-export function valueOf({ value, contentType, encoding }: WireValue): unknown {
-  if (value === undefined) return undefined;
+export function valueOf(wire: WireValue): unknown {
+  const { value, contentType, encoding } = wire;
+  if (wire.value === undefined) return undefined;
   if (encoding === "base64") return bytesOf(String(value));
   // Non-JSON text arrives as a string. Return bytes, as `get` does.
   return contentType === undefined || isJson(contentType) ? value : new TextEncoder().encode(String(value));

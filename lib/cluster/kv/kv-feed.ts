@@ -135,7 +135,7 @@ export class KvFeed {
   /** A copy that is being filled or repaired will soon have what it lacks, so the reader must not give up its checkpoint. */
   #explain(refusal: FeedRefusal): FeedRefusal {
     const { fillState, repairingWith } = this.#deps.node.replica;
-    const mayCatchUp = !fillState.isFilled || (refusal.kind !== "forgotten" && repairingWith !== undefined);
+    const mayCatchUp = fillState.sources.length > 0 || (refusal.kind !== "forgotten" && repairingWith !== undefined);
     return mayCatchUp ? { kind: "unavailable", why: "this node is still fetching writes from its peers" } : refusal;
   }
 

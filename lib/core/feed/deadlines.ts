@@ -46,7 +46,7 @@ const COLLECTIONS: Index = {
   },
   hasDeadline(reader, key, ms) {
     const summary = reader.get(SUMMARY + key);
-    return summary !== undefined && decodeSummary(summary).deadline?.expiresAtMs === ms;
+    return summary !== undefined && decodeSummary(summary, key, reader).deadline?.expiresAtMs === ms;
   },
 };
 

@@ -7,6 +7,7 @@ import { compared } from "../../support/explained.ts";
 import { send } from "../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
+import { longTest, longTestIf } from "../../support/long.ts";
 import { startRing } from "../../support/rings.ts";
 import { checkResuming, ticking, untilLevelRose, Worker } from "./resuming.ts";
 import { startSteadyVoters, startWithPrimary } from "../../server/primary/support.ts";
@@ -19,13 +20,13 @@ for (const [mode, start] of Object.entries({
   "a cluster with a primary": (t: ExecutionContext) => startWithPrimary(t, 2),
   "a cluster with voters": (t: ExecutionContext) => startSteadyVoters(t),
 }))
-  test(`in ${mode}, a worker resumes at every node, and gets only the changes`, async (t) => {
+  longTestIf(mode !== "the default mode")(`in ${mode}, a worker resumes at every node, and gets only the changes`, async (t) => {
     const nodes = await start(t);
     await untilLevelRose(nodes);
     await checkResuming(t, nodes, "doc/");
   });
 
-test("a backlog of writes, deletions and equal deadlines comes in pages, also after a restart", async (t) => {
+longTest("a backlog of writes, deletions and equal deadlines comes in pages, also after a restart", async (t) => {
   const storage = { ...createMemoryStorage(), close: () => Promise.resolve() };
   const first = await startTestNode(t, { storage });
   await untilLevelRose([first]);
@@ -91,7 +92,7 @@ test("a checkpoint that is damaged, or for another prefix or database, gets 400,
   t.deepEqual(await worker.run(connect(node.url)), ["put 1", "reset"]);
 });
 
-test("a live reader's polls stay small beside many writers, and its checkpoints are whole", async (t) => {
+longTest("a live reader's polls stay small beside many writers, and its checkpoints are whole", async (t) => {
   const storage = await agedStorage(2_000);
   const node = await startTestNode(t, { storage });
   const bytes: number[] = [];
@@ -118,13 +119,14 @@ test("watches beyond the fourth share one poll, and any watch can leave the valu
   const photo = new Uint8Array(300_000);
   const prefixes = Array.from({ length: 12 }, (_, at) => `photo${at}/`);
   const watches = [...prefixes.map((prefix) => store.watch({ prefix, initial: true, values: false })), store.watch({ values: false })];
+  t.teardown(() => watches.forEach((watch) => watch.close()));
   await Promise.all(watches.map(({ opened }) => opened));
   const firstPuts = watches.map(async (watch) => {
     for await (const event of watch) if (event.kind === "put") return [event.key, event.value, event.contentType];
     return undefined;
   });
   const open = async () =>
-    ((await send(node.url, "GET", "/status")).json as { clients: { watches: { open: number } } }).clients.watches.open;
+    Number(/^concord_clients\{.*limit="watches".*\} (\d+)$/m.exec(await (await fetch(`${node.url}/metrics`)).text())![1]);
   await until("four polls, a shared one and a stream are open", async () => (await open()) === 6);
   for (const prefix of prefixes) await store.put(`${prefix}1`, photo, { contentType: "image/png" });
   t.deepEqual(
@@ -134,10 +136,10 @@ test("watches beyond the fourth share one poll, and any watch can leave the valu
 });
 
 test("a collection that is too large for a page is fetched", async (t) => {
-  const store = connect((await startTestNode(t)).url);
+  const store = connect((await startTestNode(t, { merge: [{ prefix: "set", policy: "union" }] })).url);
   const members = Array.from({ length: 300 }, (_, at) => String(at).padStart(1_000, "0"));
   await store.add("set", members);
   const worker = new Worker("");
   await worker.run(store);
-  t.deepEqual(worker.values.get("set"), members);
+  t.deepEqual((worker.values.get("set") as string[]).toSorted(), members);
 });

@@ -60,22 +60,23 @@ export async function checkResuming(t: ExecutionContext, nodes: readonly TestNod
   const names = Array.from({ length: 12 }, (_, at) => `k${at}`);
   await Promise.all(names.map((name) => store.put(prefix + name, 0)));
   const got = new Set<string>();
-  const catchUp = (at: Connection, expected: readonly string[]): Promise<void> => {
+  const catchUp = async (at: Connection, expected: readonly string[]): Promise<void> => {
     got.clear();
     const hasAll = async (): Promise<boolean> => {
       for (const line of await ticking(nodes, worker.run(at))) got.add(line);
       return expected.every((line) => got.has(line));
     };
-    return until("the worker has the changes", hasAll, nodes).then(() => void t.deepEqual([...got].sort(), expected.toSorted()));
+    await until("the worker has the changes", hasAll, nodes);
+    t.deepEqual([...got].sort(), expected.toSorted());
   };
   await catchUp(
     store,
     names.map((name) => `put ${name}`),
   );
   for (const [at, other] of stores.entries()) {
-    await Promise.all([store.put(`${prefix}k0`, at + 1), store.delete(`${prefix}k${at + 1}`), store.add(`${prefix}set${at}`, ["x"])]);
-    await catchUp(other, ["put k0", `delete k${at + 1}`, `put set${at}`]);
-    t.deepEqual([worker.values.get(`${prefix}k0`), worker.values.get(`${prefix}set${at}`)], [at + 1, ["x"]]);
+    await Promise.all([store.put(`${prefix}k0`, at + 1), store.delete(`${prefix}k${at + 1}`), store.put(`${prefix}new${at}`, ["x"])]);
+    await catchUp(other, ["put k0", `delete k${at + 1}`, `put new${at}`]);
+    t.deepEqual([worker.values.get(`${prefix}k0`), worker.values.get(`${prefix}new${at}`)], [at + 1, ["x"]]);
   }
   using live = stores.at(-1)!.watch({ prefix, initial: true, since: worker.since });
   await live.opened;

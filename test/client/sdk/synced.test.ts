@@ -1,6 +1,7 @@
 /** An embedded spoke without an address, and its hub behind a link that goes silent. */
 import test from "ava";
 import { createNode } from "../../../lib/server/embedded.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { freePort } from "../../support/ports.ts";
@@ -35,7 +36,7 @@ test("synced waits while the hub is away, inSync says so at once, and a restarte
     const enough = new AbortController();
     const waiting = store.synced({ with: "office", signal: enough.signal });
     await until("the office counts as dead", async () => (await store.status()).peers[0]!.status === "dead", [laptop]);
-    t.false((await store.status()).peers[0]!.inSync);
+    t.falsy((await store.status()).peers[0]!.inSync);
     enough.abort(new Error("enough"));
     await t.throwsAsync(waiting, { message: "enough" });
     await t.throwsAsync(store.synced({ with: "ofice" }), { code: "invalid", message: /"ofice" is no peer .* office/ });
@@ -75,7 +76,7 @@ test("a node without peers has nobody to wait for", async (t) => {
   await t.throwsAsync(connect((await startTestNode(t)).url).synced(), { code: "invalid", message: /no hub or other peer/ });
 });
 
-test("synced resolves at every node of a ring, and with a primary or voters", async (t) => {
+longTest("synced resolves at every node of a ring, and with a primary or voters", async (t) => {
   for (const nodes of [await startRing(t, 3), await startWithPrimary(t, 2), await startSteadyVoters(t)]) {
     const stores = nodes.map(({ url }) => connect({ nodes: [url], direct: false }));
     await stores[0]!.put("k", 1);

@@ -84,7 +84,7 @@ export async function compiled(): Promise<void> {
     if (change.kind === "put") is<User | undefined>()(change.value ?? (await typed.get(change.key)), true);
   }
   for await (const event of typed.watch({ prefix: "user/", initial: true })) {
-    is<"put" | "delete" | "expire" | "reset" | "caught-up">()(event.kind, true);
+    is<"put" | "delete" | "expire" | "reset" | "caught-up" | "checkpoint">()(event.kind, true);
     if (event.kind === "put") is<User>()(event.value, true);
   }
   is<User | undefined>()(await typed.update("user/ada", (old) => ({ name: old?.name ?? "Ada" })), true);

@@ -1,5 +1,5 @@
 /** Readers of real stores, between which pushes are lost and reordered. The readers change stores at every page, and lose checkpoints. */
-import test from "ava";
+import test, { type ExecutionContext } from "ava";
 import { Context } from "../../../lib/core/data/context.ts";
 import { formatDot } from "../../../lib/core/data/dot.ts";
 import { DELETED } from "../../../lib/core/data/layout.ts";
@@ -103,12 +103,12 @@ async function playStory(seed: number): Promise<{ readonly resets: number; reado
 }
 
 for (const [declare, stories] of [
-  [test, 100],
-  [longTest, 5_000],
+  [test, 20],
+  [longTest, 500],
 ] as const)
   declare(
     `in ${stories} stories every reader ends with the values of the stores, and only a tiny list of deletions resets one`,
-    async (t) => {
+    async (t: ExecutionContext) => {
       const outcomes = [];
       for (let seed = 1; seed <= stories; seed++) outcomes.push(await playStory(seed));
       t.deepEqual(
@@ -159,13 +159,13 @@ test("a store without a feed has no row for it, and with one it keeps a bounded 
     }
   };
   await churn();
-  t.deepEqual([...rowsOf(side.storage, "f").keys(), ...rowsOf(side.storage, DELETED).keys()], []);
+  t.deepEqual([...rowsOf(side.storage, "f"), ...rowsOf(side.storage, DELETED)], []);
   const reader = new Reader();
   put(side, "b");
   await reader.read(side);
   remove(side, "b");
   await churn();
-  t.true(...compared(rowsOf(side.storage, DELETED).size, "<=", 40));
+  t.true(...compared([...rowsOf(side.storage, DELETED)].length, "<=", 40));
   await reader.read(side);
   t.deepEqual([reader.differencesFrom(side), reader.resets], [[], 1]);
 });

@@ -1,14 +1,17 @@
 /** Runs every command and program of the manual (manual.ts). Pages share nodes where they can, because starting one is the main cost. */
-import { chmodSync, readFileSync } from "node:fs";
+import { chmodSync, existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
 import type { NodeReport } from "../../../lib/client/sdk/client.ts";
 import type { RingReport, RingStatus } from "../../../lib/core/interface/ring-status.ts";
 import { fillCertificateFolder } from "../../../lib/net/auth/certificate-folder.ts";
+import { createNode } from "../../../lib/server/embedded.ts";
 import { membersMetIn } from "../../../lib/server/members-file.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { startEtcd } from "../../support/etcd.ts";
+import { connect } from "../../support/patience.ts";
 import { freePorts } from "../../support/ports.ts";
+import { openProxy } from "../../support/proxy.ts";
 import { isRingSettled } from "../../support/rings.ts";
 import { certificatesFor, clusterKeyFile, secretFile, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 import { waitFor } from "../../support/wait.ts";
@@ -209,6 +212,41 @@ test.serial("the pages that start one node: the console, embedding and gRPC", as
   await scene.prepare("concord serve --port=8001 --peers=");
   t.regex((await scene.page("grpc", { before: "RunCommand" })).join(), /^world by /);
   await scene.page("grpc", { from: "RunCommand", before: "$TOKEN" });
+});
+
+test.serial("offline.md, with a laptop that edits while its link is cut", async (t) => {
+  const scene = await Scene.open(t);
+  await scene.page("offline", { before: "createNode" });
+  t.is((await scene.page("offline", { from: "createNode", before: "index.json" })).at(-1), "saved to the office");
+  const office = connect(`http://localhost:${scene.port(8001)}`);
+  await Promise.all([
+    office.add("items/1", ["tea", "jam"]),
+    office.patch("order/1", { packed: false }),
+    office.put("order/2", { packed: true }),
+  ]);
+  await office.put("order/3", { packed: true });
+  const work = () => scene.page("offline", { from: "index.json", before: "items/1" });
+  t.is((await work()).length, 3);
+  const link = await openProxy(t, scene.port(8001));
+  const join = [link.url];
+  {
+    await using ada = await createNode({ name: "ada", cluster: "firm", join, folder: scene.path("data/ada"), log: { silent: true } });
+    await waitFor("the laptop to have the office's writes", () => ada.kv.get("order/3"));
+  }
+  await Promise.all([office.add("items/1", ["cake"]), office.patch("order/1", { packed: true }), office.delete("order/2")]);
+  // The laptop edits its old copy, because the link stays silent until the page has come to its last line.
+  link.begin({ kind: "silent" });
+  scene.replace({
+    "http://localhost:8001": link.url,
+    "await store.synced();": "await store.put('edited', 1); (await import('node:fs')).writeFileSync('edited', ''); await store.synced();",
+  });
+  const edited = scene.page("offline", { from: "items/1" });
+  await waitFor("the laptop's edits", () => existsSync(scene.path("edited")));
+  t.is(await office.get("edited"), undefined);
+  link.end();
+  await edited;
+  t.deepEqual([await office.get("items/1"), await office.get("order/1")], [["cake", "jam"], { note: "leave at the door", packed: true }]);
+  t.deepEqual((await work()).toSorted(), ["delete order/2", "put order/1"]);
 });
 
 test.serial("the pages with keys, tokens and TLS", async (t) => {

@@ -145,7 +145,7 @@ export class SharedPoll {
       const stopListening = onAbort(signal, () => resolve(undefined));
       this.#waiting.add(waiter);
       if (signal.aborted) return resolve(undefined);
-      if (!this.#isGathering) setTimeout(() => void this.#send(), GATHER_MS);
+      if (!this.#isGathering) void new Promise((gathered) => setTimeout(gathered, GATHER_MS)).then(() => this.#send());
       this.#isGathering = true;
     });
   }

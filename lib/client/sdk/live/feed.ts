@@ -119,7 +119,8 @@ export class FeedWatch implements LiveWatch<unknown, string, Event> {
     const first = await this.#first;
     if (first === "unsupported") {
       if (this.#options.since !== undefined) yield* RESET_EVENTS;
-      return yield* this.#fallback!;
+      yield* this.#fallback!;
+      return;
     }
     if (first !== "reset") yield* this.#follow(first, false);
     for (;;) {

@@ -91,7 +91,9 @@ export class WaitingReaders {
       },
       onGap: ringAll,
       onOutage: ringAll,
-      onStarting: (started) => void started.then(ringAll),
+      onStarting: (started) => {
+        void started.then(ringAll);
+      },
     });
   }
 }
