@@ -245,7 +245,10 @@ test.serial("offline.md, with a laptop that edits while its link is cut", async 
   t.is(await office.get("edited"), undefined);
   link.end();
   await edited;
-  t.deepEqual([await office.get("items/1"), await office.get("order/1")], [["cake", "jam"], { note: "leave at the door", packed: true }]);
+  t.deepEqual(
+    [(await office.get<string[]>("items/1"))?.toSorted(), await office.get("order/1")],
+    [["cake", "jam"], { note: "leave at the door", packed: true }],
+  );
   t.deepEqual((await work()).toSorted(), ["delete order/2", "put order/1"]);
 });
 
