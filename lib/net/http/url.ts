@@ -94,5 +94,5 @@ function badUrl(problem: string, status = 400): HttpError {
 
 /** Follows the route table, which the listener cannot ask while a request waits for the node's start. Peers judge outcomes themselves. */
 export function isClientWrite(method: string | undefined, url = "/"): boolean {
-  return method !== "GET" && method !== "HEAD" && !/^\/(?:peer(?:\/|$)|v1\/read$)/.test(pathOf(url));
+  return method !== "GET" && method !== "HEAD" && !/^\/(?:peer(?:\/|$)|v1\/(?:read|changes)$)/.test(pathOf(url));
 }
