@@ -329,7 +329,7 @@ test("after a site's restart, one watch gives the hub's present orders, and then
   const events: string[] = [];
   const follow = async (): Promise<void> => {
     for await (const event of site.connect().watch<string>({ prefix: "order/", initial: true })) {
-      events.push(event.kind === "put" ? `${event.key} ${event.value}` : event.kind);
+      if (event.kind !== "checkpoint") events.push(event.kind === "put" ? `${event.key} ${event.value}` : event.kind);
       if (event.kind === "caught-up") await atHub.put("order/later", "new");
     }
   };
