@@ -127,7 +127,6 @@ test.serial("an embedded node adds no writer", async (t) => {
   for (let run = 0; run < 3; run++) {
     const node = await createNode({ address: `http://127.0.0.1:${port}/kv`, peers: [peer.url], folder, log: logInto([]) });
     const server = createServer(node.listener).listen(port, "127.0.0.1");
-    await node.ready;
     await node.connect().increment("visits");
     await node.stop();
     await server[Symbol.asyncDispose]();

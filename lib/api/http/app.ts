@@ -72,8 +72,7 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
   const enter = createEntry(deps, meterOf);
   const handlerOf = bindRoutes(deps, bodies, createPartHooks(deps, meterOf));
   const once = runningOnce(bodies);
-  const afterFirstPings: Middleware = (c, next) =>
-    gate.isOpen || (c.env.isInProcess === true && deps.isFilled?.() === true) ? next() : gate.opened.then(next);
+  const afterFirstPings = waitingForFirstPings(deps);
   const onlyIfReady = ifReady(() => (deps.stopping.aborted ? deps.health.notReady() : deps.health.recentlyNotReady()));
   const nameRun = ring.forwardsKeys ? undefined : withHeader("concord-run", randomBytes(6).toString("hex"));
   const app = createHono();
@@ -240,4 +239,19 @@ function unexpectedError(error: Error, log: Log): HttpError {
   if (explained !== undefined) return new HttpError(503, explained.message, { kind: "storage-failed" });
   log.write("error", `unexpected error in a request: ${error.stack ?? error.message}`);
   return new HttpError(500, "internal error; see the node's log");
+}
+
+/** A write before the first pong makes the node a new writer (lib/cluster/replica/batons.ts). A working link answers within this time. */
+const FIRST_WRITE_MS = 1_000;
+
+/** The program that embeds a filled copy does not wait for peers that may be away. */
+function waitingForFirstPings({ gate, isFilled }: Pick<AppDeps, "gate" | "isFilled">): Middleware {
+  let mayWrite: Promise<unknown> | undefined;
+  return (c, next) => {
+    if (gate.isOpen) return next();
+    if (c.env.isInProcess !== true || isFilled?.() !== true) return gate.opened.then(next);
+    if (c.req.method === "GET") return next();
+    mayWrite ??= Promise.race([gate.opened, new Promise((resolve) => setTimeout(resolve, FIRST_WRITE_MS).unref())]);
+    return mayWrite.then(next);
+  };
 }
