@@ -66,7 +66,7 @@ export interface StartupGate {
 }
 
 export function createApp(deps: AppDeps): Hono<HttpEnv> {
-  const { access, browsers, gate, ring, log } = deps;
+  const { access, browsers, ring, log } = deps;
   const meterOf = createRouteMeters(deps.meter);
   const bodies = createBodies(deps.valueBytesMax);
   const enter = createEntry(deps, meterOf);

@@ -555,17 +555,21 @@ export interface Connection<S = Record<string, unknown>>
   /** Counts keys without reading their values. */
   count(options?: CountOptions): Promise<Counted>;
   /** Streams the present keys, `caught-up`, and then the changes. It misses nothing in between, and can resume from a checkpoint. */
-  watch(options: InitialWatchOptions & { readonly values: false }): LiveWatch<undefined, Key<S>, KeyEvent<undefined, Key<S>>> & Disposable;
+  watch(
+    options: InitialWatchOptions & { readonly values: false },
+  ): LiveWatch<undefined, Key<S>, KeyEvent<undefined, Key<S>>> & ClosedByUsing;
   watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(
     options: Prefixed<InitialWatchOptions, P>,
-  ): LiveWatch<T, K, KeyEvent<T, K>> & Disposable;
-  watch<T>(options: InitialWatchOptions): LiveWatch<T, Key<S>, KeyEvent<T, Key<S>>> & Disposable;
+  ): LiveWatch<T, K, KeyEvent<T, K>> & ClosedByUsing;
+  watch<T>(options: InitialWatchOptions): LiveWatch<T, Key<S>, KeyEvent<T, Key<S>>> & ClosedByUsing;
   /** Streams changes from now on. Reconnects automatically, and fails over if the node is down or cut off from its peers. */
-  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<LiveWatchOptions, P>): LiveWatch<T, K> & Disposable;
-  watch<T>(options?: LiveWatchOptions): LiveWatch<T, Key<S>> & Disposable;
+  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(
+    options?: Prefixed<LiveWatchOptions, P>,
+  ): LiveWatch<T, K> & ClosedByUsing;
+  watch<T>(options?: LiveWatchOptions): LiveWatch<T, Key<S>> & ClosedByUsing;
   /** Returns a local map of the keys with a prefix, which updates itself. Await its `ready` before reading it. */
-  mirror<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<MirrorOptions, P>): Mirror<T, K> & Disposable;
-  mirror<T>(options?: MirrorOptions): Mirror<T, Key<S>> & Disposable;
+  mirror<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<MirrorOptions, P>): Mirror<T, K> & ClosedByUsing;
+  mirror<T>(options?: MirrorOptions): Mirror<T, Key<S>> & ClosedByUsing;
   /**
    * Waits for the lock, and renews it until it is released. A cluster needs voters, or the name an agreed prefix. Rejects with
    * `condition-failed` if another client still holds it after `waitMs`.
@@ -597,3 +601,6 @@ export interface SeenOfKey {
   /** The key was later found to be deleted or expired. */
   readonly gone?: boolean | undefined;
 }
+
+/** `Disposable`, if the program's compiler settings know that. The name itself would not compile for ES2022. */
+type ClosedByUsing = SymbolConstructor extends { readonly dispose: infer Key extends symbol } ? Record<Key, () => void> : unknown;
