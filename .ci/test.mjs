@@ -45,8 +45,7 @@ if (isFull && !isRerun && isWhole) beginWholeRun();
 const { NODE_EXTRA_CA_CERTS: certificates, ...env } = process.env;
 env.INSTALL_CA_CERTS = certificates;
 env.SEED ??= String(isFull ? seedOfVersion() : 1);
-const FEWER_CASES = { PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" };
-const QUICK = { ...FEWER_CASES, TEST_TIER: "quick" };
+const QUICK = { TEST_TIER: "quick", PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" };
 env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");
 process.on("exit", () => rmSync(join(env.TEST_TIMES, ".."), { recursive: true }));
 console.log(`SEED=${env.SEED} replays the random cases of this run`);
@@ -110,7 +109,7 @@ function tierParts() {
   return groups.map((tests, at) => ({
     name: tests.length > 1 ? `group ${at + 1}` : tests[0].file,
     tests,
-    more: isFull ? {} : tests[0].isLight ? QUICK : FEWER_CASES,
+    more: isFull ? {} : QUICK,
   }));
 }
 
