@@ -4,6 +4,7 @@
  * A schema maps keys to value types: `connect<{ config: Config; [user: `user/${string}`]: User }>(…)`. It exists only at compile time;
  * stored values are not validated against it.
  */
+import type { Closing } from "./closing.ts";
 import type { Fetch } from "./node-request.ts";
 import type { Lock, LockOptions } from "./lock-types.ts";
 import type { KeyType, MemberCalls } from "./member-types.ts";
@@ -555,21 +556,17 @@ export interface Connection<S = Record<string, unknown>>
   /** Counts keys without reading their values. */
   count(options?: CountOptions): Promise<Counted>;
   /** Streams the present keys, `caught-up`, and then the changes. It misses nothing in between, and can resume from a checkpoint. */
-  watch(
-    options: InitialWatchOptions & { readonly values: false },
-  ): LiveWatch<undefined, Key<S>, KeyEvent<undefined, Key<S>>> & ClosedByUsing;
+  watch(options: InitialWatchOptions & { readonly values: false }): LiveWatch<undefined, Key<S>, KeyEvent<undefined, Key<S>>> & Closing;
   watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(
     options: Prefixed<InitialWatchOptions, P>,
-  ): LiveWatch<T, K, KeyEvent<T, K>> & ClosedByUsing;
-  watch<T>(options: InitialWatchOptions): LiveWatch<T, Key<S>, KeyEvent<T, Key<S>>> & ClosedByUsing;
+  ): LiveWatch<T, K, KeyEvent<T, K>> & Closing;
+  watch<T>(options: InitialWatchOptions): LiveWatch<T, Key<S>, KeyEvent<T, Key<S>>> & Closing;
   /** Streams changes from now on. Reconnects automatically, and fails over if the node is down or cut off from its peers. */
-  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(
-    options?: Prefixed<LiveWatchOptions, P>,
-  ): LiveWatch<T, K> & ClosedByUsing;
-  watch<T>(options?: LiveWatchOptions): LiveWatch<T, Key<S>> & ClosedByUsing;
+  watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<LiveWatchOptions, P>): LiveWatch<T, K> & Closing;
+  watch<T>(options?: LiveWatchOptions): LiveWatch<T, Key<S>> & Closing;
   /** Returns a local map of the keys with a prefix, which updates itself. Await its `ready` before reading it. */
-  mirror<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<MirrorOptions, P>): Mirror<T, K> & ClosedByUsing;
-  mirror<T>(options?: MirrorOptions): Mirror<T, Key<S>> & ClosedByUsing;
+  mirror<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<MirrorOptions, P>): Mirror<T, K> & Closing;
+  mirror<T>(options?: MirrorOptions): Mirror<T, Key<S>> & Closing;
   /**
    * Waits for the lock, and renews it until it is released. A cluster needs voters, or the name an agreed prefix. Rejects with
    * `condition-failed` if another client still holds it after `waitMs`.
@@ -601,6 +598,3 @@ export interface SeenOfKey {
   /** The key was later found to be deleted or expired. */
   readonly gone?: boolean | undefined;
 }
-
-/** `Disposable`, if the program's compiler settings know that. The name itself would not compile for ES2022. */
-type ClosedByUsing = SymbolConstructor extends { readonly dispose: infer Key extends symbol } ? Record<Key, () => void> : unknown;
