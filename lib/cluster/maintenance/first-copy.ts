@@ -81,9 +81,10 @@ export class KeyFetcher implements FirstCopy {
   /** Call after each event and tick. */
   update(): void {
     for (const member of this.#deps.filling.sources()) if (member.summary !== undefined) this.#counts.set(member, member.summary.count);
+    // Not when the filling begins: a request may have seen that first, and fetched its key.
+    if (!this.isIncomplete) this.#settled.clear();
     if (this.#wasIncomplete === this.isIncomplete) return;
     this.#wasIncomplete = this.isIncomplete;
-    this.#settled.clear();
     for (const listener of [...this.#listeners]) listener();
   }
 
@@ -92,11 +93,12 @@ export class KeyFetcher implements FirstCopy {
     return new Promise((resolve, reject) => {
       const end = (): void => {
         timer.cancel();
-        this.#listeners.delete(end);
+        this.#listeners.delete(endIfFilled);
         resolve();
       };
+      const endIfFilled = (): void => (this.isIncomplete ? undefined : end());
       const timer = this.#deps.later(end, WAIT_MS);
-      this.#listeners.add(end);
+      this.#listeners.add(endIfFilled);
       void work?.catch(reject).then(end);
     });
   }
