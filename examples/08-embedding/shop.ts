@@ -20,21 +20,23 @@ const node = await createNode({
   timeoutMs: 5_000,
 });
 
+const store = node.connect();
+
 const app = new Hono();
 app.route("/kv", node.app);
 
 app.put("/prices/:item", async (c) => {
   const price = Number(await c.req.text());
   if (!Number.isFinite(price)) return c.text("a price is a number\n", 400);
-  await node.kv.write([{ key: `price/${c.req.param("item")}`, value: Buffer.from(JSON.stringify(price)) }]);
+  await store.put(`price/${c.req.param("item")}`, price);
   return c.text("noted\n");
 });
 
 app.get("/prices", async (c) => {
   // After a start, wait until the node has caught up with the other branch, or has found it unreachable.
   await node.ready;
-  const { entries } = node.kv.list({ prefix: "price/", limit: 100 });
-  const lines = entries.map(({ key, value }) => `${key.slice("price/".length)} ${Buffer.from(value.value).toString()}\n`);
+  const entries = await Array.fromAsync(store.list<number>({ prefix: "price/" }));
+  const lines = entries.map(({ key, value }) => `${key.slice("price/".length)} ${value}\n`);
   return c.text(lines.join(""));
 });
 
