@@ -71,17 +71,17 @@ export class Pages {
 
   /** Resolves with the first page that has news, or with an empty one when the wait ends. */
   async next(reader: Reader, wait: Wait): Promise<ChangesPage> {
-    using bell = this.waiting.listen(reader.prefix);
+    using wakeup = this.waiting.listen(reader.prefix);
     let since: Checkpoint | undefined = reader.since;
     const ended = wait.ended.then(() => false);
-    for (let wasRung = false; ;) {
+    for (let wasWoken = false; ;) {
       await this.waiting.turn();
-      bell.arm();
+      wakeup.arm();
       const page = await this.read(reader, since);
       if (page.changes.length > 0 || page.more || since === undefined) return page;
       since = page.checkpoint;
-      const secondLook: Promise<boolean> | undefined = wasRung ? sleep(SECOND_LOOK_MS, false) : undefined;
-      wasRung = await Promise.race([bell.rung.then(() => true), ended, secondLook ?? ended]);
+      const secondLook: Promise<boolean> | undefined = wasWoken ? sleep(SECOND_LOOK_MS, false) : undefined;
+      wasWoken = await Promise.race([wakeup.woken.then(() => true), ended, secondLook ?? ended]);
       if (wait.isOver) return page;
     }
   }

@@ -1,5 +1,5 @@
 /**
- * Wakes the readers that wait for a change, and paces them. The events of a watch only ring their bells: what a page holds does not depend on
+ * Wakes the readers that wait for a change, and paces them. The events of a watch only wake them: what a page holds does not depend on
  * them, so a missed event merely delays it.
  */
 import { BoundedMap } from "../../../../core/bounded-map.ts";
@@ -13,25 +13,25 @@ const PAGE_MS = 1;
 
 const EXPIRED_KEYS_MAX = 16_384;
 
-export class Bell {
+export class Wakeup {
   /** Resolves when a key may have changed since the last `arm`. */
-  rung!: Promise<void>;
-  ring!: () => void;
+  woken!: Promise<void>;
+  wake!: () => void;
 
   constructor() {
     this.arm();
   }
 
   arm(): void {
-    ({ promise: this.rung, resolve: this.ring } = Promise.withResolvers<void>());
+    ({ promise: this.woken, resolve: this.wake } = Promise.withResolvers<void>());
   }
 }
 
 export class WaitingReaders {
   readonly #keyspace: Pick<Keyspace, "watch">;
   readonly #scopes = new Set<string>();
-  readonly #bells = new Set<Bell>();
-  readonly #byPrefix = new PrefixMap<Bell>();
+  readonly #wakeups = new Set<Wakeup>();
+  readonly #byPrefix = new PrefixMap<Wakeup>();
   /** The sweep may remove an expired key before a page reports it. */
   readonly #expired = new BoundedMap<string, true>(EXPIRED_KEYS_MAX);
   readonly #turns = new TurnQueue({ startsPromises: true });
@@ -42,16 +42,16 @@ export class WaitingReaders {
     this.#keyspace = keyspace;
   }
 
-  listen(prefix: string): Bell & Disposable {
+  listen(prefix: string): Wakeup & Disposable {
     this.#watch(prefix.startsWith(OTHER_DATABASES) ? OTHER_DATABASES : "");
-    const bell = new Bell();
-    this.#bells.add(bell);
-    this.#byPrefix.add(prefix, bell);
+    const wakeup = new Wakeup();
+    this.#wakeups.add(wakeup);
+    this.#byPrefix.add(prefix, wakeup);
     const leave = (): void => {
-      this.#bells.delete(bell);
-      this.#byPrefix.delete(prefix, bell);
+      this.#wakeups.delete(wakeup);
+      this.#byPrefix.delete(prefix, wakeup);
     };
-    return Object.assign(bell, { [Symbol.dispose]: leave });
+    return Object.assign(wakeup, { [Symbol.dispose]: leave });
   }
 
   hasExpired(key: string): boolean {
@@ -82,17 +82,17 @@ export class WaitingReaders {
   #watch(scope: string): void {
     if (this.#scopes.has(scope)) return;
     this.#scopes.add(scope);
-    const ringAll = (): void => this.#bells.forEach((bell) => bell.ring());
+    const wakeAll = (): void => this.#wakeups.forEach((wakeup) => wakeup.wake());
     this.#keyspace.watch(scope, {
       onEvent: ({ kind, key }) => {
         if (kind === "expire") this.#expired.set(key, true);
         else this.#expired.delete(key);
-        for (const bells of this.#byPrefix.matching(key)) for (const bell of bells) bell.ring();
+        for (const wakeups of this.#byPrefix.matching(key)) for (const wakeup of wakeups) wakeup.wake();
       },
-      onGap: ringAll,
-      onOutage: ringAll,
+      onGap: wakeAll,
+      onOutage: wakeAll,
       onStarting: (started) => {
-        void started.then(ringAll);
+        void started.then(wakeAll);
       },
     });
   }
