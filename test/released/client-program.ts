@@ -213,3 +213,12 @@ export async function runFourteenthRelease(store: Connection): Promise<unknown[]
   }
   return results;
 }
+
+/** Added in 0.15.0. */
+export async function runFifteenthRelease(store: Connection, since: string | undefined): Promise<string | undefined> {
+  const syncing: Sdk.SyncedOptions = { ...call, with: "office" };
+  await store.synced(syncing);
+  using watch = store.watch({ initial: true, since, values: false });
+  for await (const event of watch) if (event.kind === "checkpoint") return event.checkpoint;
+  return undefined;
+}

@@ -40,8 +40,8 @@ export async function ticking<T>(nodes: readonly Pick<TestNode, "tick">[], promi
 }
 
 /** Before the cluster level has risen, a checkpoint holds only at its node. */
-export function untilLevelRose(nodes: readonly TestNode[]): Promise<void> {
-  const hasRisen = async ({ url }: TestNode) => {
+export function untilLevelRose(nodes: readonly (TestNode | { readonly url: string })[]): Promise<void> {
+  const hasRisen = async ({ url }: { readonly url: string }) => {
     const response = await fetch(`${url}/v1/changes`, {
       method: "POST",
       headers: { "content-type": "application/json" },
@@ -50,7 +50,11 @@ export function untilLevelRose(nodes: readonly TestNode[]): Promise<void> {
     const { checkpoint } = (await response.json()) as { checkpoint?: string };
     return checkpoint !== undefined && !checkpoint.split(":")[2]!.split("~")[1];
   };
-  return until("the cluster level has risen", async () => (await Promise.all(nodes.map(hasRisen))).every(Boolean), nodes);
+  return until(
+    "the cluster level has risen",
+    async () => (await Promise.all(nodes.map(hasRisen))).every(Boolean),
+    nodes.filter((node) => "tick" in node),
+  );
 }
 
 /** A worker lists at the first node, and resumes at each node in turn. It must get only the changes. So must a live watch. */
