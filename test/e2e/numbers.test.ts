@@ -64,9 +64,9 @@ test.serial("an extension survives a cut that outlasts the old deadline, for eve
   );
   cluster.cut();
   for (const key of keys) t.is(await b.expire(key, 1_000), 1);
-  // While a peer is down, expired collections are hidden but stay stored.
-  const hasExpired = async () => (await nodes[0]!.status())?.keys === 2 && (await a.exists(...keys)) === 0;
-  await waitFor("the first node to remove the plain values and hide the collections", hasExpired, { nodes });
+  // While a peer is down, expired values are hidden but stay stored.
+  const hasExpired = async () => (await nodes[0]!.status())?.keys === 0 && (await a.exists(...keys)) === 0;
+  await waitFor("the first node to hide the keys", hasExpired, { nodes });
   cluster.heal();
   await expect("the keys to be back with the longer TTL", async (client) =>
     (await Promise.all(keys.map((key) => client.ttl(key)))).every((seconds) => seconds > 8),

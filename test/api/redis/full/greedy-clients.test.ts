@@ -119,7 +119,7 @@ testOnLinux("every command survives large values, many arguments, extreme counts
     const effect = COMMANDS.get(name)?.effect ?? "read";
     const run = async (form: string, filling: Filling): Promise<{ readonly head: string; readonly bytes: number }> => {
       const reply = await exchange(node, other, [name, ...argumentsOf(name, form, filling)]);
-      const what = `${name} ${form} on the ${filling.key}: ${reply.head}`;
+      const what = `${name} ${form} on the ${filling.key}: ${reply.head || node.lines.slice(-20).join("\n")}`;
       t.true(reply.bytes > 0 && reply.bytes < REPLY_BYTES_MAX && !reply.head.includes("internal error"), what);
       if (OVER_BUDGET.test(reply.head)) refused.add(name);
       if (effect !== "read" && !reply.head.startsWith("-"))

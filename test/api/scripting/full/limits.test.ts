@@ -182,7 +182,7 @@ test.serial("memory, stack, replies and writes are bounded, and a script that ex
     ["local t = {} t[1] = t return t", /nests more than 32 tables/],
     ["local t = {} for i = 1, 30 do t = {t, t} end return t", /reply is larger than/],
     [`${MEGABYTE} while true do redis.pcall('PUBLISH', 'c', s) end`, /writes and reply are larger than/],
-    [`${MEGABYTE} redis.call('SET', 's', s) for i = 1, 1e9 do redis.pcall('COPY', 's', i) end`, /is limited to \d+ bytes of values/],
+    [`${MEGABYTE} redis.call('SET', 's', s) for i = 1, 1e9 do redis.pcall('COPY', 's', i) end`, /is limited to \d+ bytes of (new )?values/],
   ] as const) {
     t.regex(await run("EVAL", `redis.call('SET', 'k', 'v') ${script}`, "0"), message, script);
     t.is(await run("DBSIZE"), "0", script);
