@@ -14,12 +14,15 @@ import { waitFor } from "../../../support/wait.ts";
 import { connectResp, itemsOf, type Send } from "../resp-client.ts";
 import { argumentsOf, formsOf, type Filling } from "../usage-forms.ts";
 
-/** The data segment includes buffers and garbage, which a limit on the heap would miss. Only Linux counts them so. */
-const CAPPED = ["sh", "-c", 'ulimit -d 1400000 && exec "$@"', "sh"];
+/**
+ * The data segment includes buffers and garbage, which a limit on the heap would miss. Only Linux counts them so. A node that runs scripts
+ * has reserved about 1 GB of it without using that.
+ */
+const CAPPED = ["sh", "-c", 'ulimit -d 2000000 && exec "$@"', "sh"];
 
 const LARGE = "x".repeat(500_000);
 
-/** This many large values are twice the cap. */
+/** This many large values are three times what the cap leaves. */
 const REPEATS = 6_000;
 
 /** Each holds a large value. The field `f` leads to it with a short request. */
