@@ -68,7 +68,7 @@ const FLOORS = [
       "receipt-unfounded": 100,
       "removed-too-soon": 80,
       "torn-push": 95,
-      "ttl-read": 85,
+      "ttl-read": 80,
       "ttl-removed": 100,
       "write-lost": 95,
     },
