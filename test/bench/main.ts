@@ -13,6 +13,7 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   patterns: () => import("./patterns/main.ts"),
   interfaces: () => import("./interfaces/main.ts"),
   groups: () => import("./collections/groups.ts"),
+  feed: () => import("./feed.ts"),
   repair: () => import("./repair.ts"),
   recovery: () => import("./recovery/main.ts"),
   age: () => import("./age/main.ts"),
