@@ -23,7 +23,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
   const { json, text } = await send(url, "GET", "/openapi.json");
   const document = json as OpenApi;
   t.is(document.openapi, "3.1.0");
-  t.deepEqual(Object.keys(document.paths).slice(0, 29), [
+  t.deepEqual(Object.keys(document.paths).slice(0, 31), [
     "/v1/kv/{key}",
     "/v1/kv/{key}/touch",
     "/v1/kv",
