@@ -247,7 +247,7 @@ test.serial("offline.md, with a laptop that edits while its link is cut", async 
   await edited;
   t.deepEqual(
     [(await office.get<string[]>("items/1"))?.toSorted(), await office.get("order/1")],
-    [["cake", "jam"], { note: "leave at the door", packed: true }],
+    [["cake", "jam"], { note: "call first", packed: true }],
   );
   t.deepEqual((await work()).toSorted(), ["delete order/2", "put order/1"]);
 });
