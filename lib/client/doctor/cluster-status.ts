@@ -1,26 +1,10 @@
-/** The body of GET /v1/cluster, as doctor and the page read it. */
+/** The body of GET /v1/cluster, with what doctor and the page add to it. */
+import type { ClusterReport, ReportedNode } from "../../core/interface/cluster-report.ts";
 import type { NodeReport } from "../../core/interface/node-report.ts";
 import type { AttentionCode, DownCause } from "../../core/interface/problems.ts";
 import type { PeerFacts } from "../../core/interface/status.ts";
 
-/** One node of GET /v1/cluster. */
-export interface ClusterNode extends Partial<PeerFacts> {
-  readonly name: string;
-  readonly address: string;
-  readonly state: "up" | "slow" | "down" | "unknown";
-  readonly asked?: true;
-  readonly roundTripMs?: number;
-  /** How long its data has differed from that of the queried node. */
-  readonly lagMs?: number;
-  readonly status?: NodeReport;
-  /** It has not answered the request for its status in time, although its pings may not have timed out yet. */
-  readonly isLate?: boolean;
-  /** The queried node cannot dial it, and does not need to. So it has no status. */
-  readonly isSpoke?: boolean;
-  /** It does not call the queried node either, so only a hub can connect the two. */
-  readonly isRemote?: boolean;
-  /** The name of the node that relays to it. */
-  readonly via?: string;
+export interface ClusterNode extends ReportedNode {
   /** Set by doctor: the node is down for the queried node, but answers the operator. */
   readonly isCutOff?: boolean;
   /** Set by the page: the node is down for the queried node, but up for the node with this name. */
@@ -29,13 +13,8 @@ export interface ClusterNode extends Partial<PeerFacts> {
   readonly isPrimary?: boolean;
 }
 
-export interface Cluster {
-  readonly nowMs: number;
-  readonly pingEveryMs?: number;
-  /** The queried node comes first. */
+export interface Cluster extends ClusterReport {
   readonly nodes: readonly ClusterNode[];
-  /** The keys whose concurrent values a client must resolve. */
-  readonly conflicts?: number;
 }
 
 /** Undefined unless the node is down for a known reason. */

@@ -5,7 +5,8 @@
  * time is described from this node's member list.
  */
 import { ConcordError } from "../../core/errors.ts";
-import type { NodeStatus } from "../../core/interface/kv.ts";
+import type { ClusterReport, ReportedNode } from "../../core/interface/cluster-report.ts";
+import type { NodeReport } from "../../core/interface/node-report.ts";
 import type { MemberView } from "../../core/interface/status.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Peer, Replica } from "../../cluster/replica/replica.ts";
@@ -22,7 +23,7 @@ export interface ClusterDeps {
   readonly links: Pick<HttpLinks, "request" | "sideOf">;
   readonly factsOf: FactsOf;
   /** This node's own GET /status. */
-  readonly status: (withHistory: boolean) => object;
+  readonly status: (withHistory: boolean) => NodeReport;
   /** The number of keys that a client must resolve. */
   readonly conflicts: () => Promise<number | undefined>;
   /** How long to wait for the peers. Kept short, because a user is waiting for the page. */
@@ -31,12 +32,12 @@ export interface ClusterDeps {
 
 const DEADLINE_MS = 2_000;
 
-type StatusResult = { readonly status: object } | { readonly why: string; readonly isLate?: true };
+type StatusResult = { readonly status: NodeReport } | { readonly why: string; readonly isLate?: true };
 
-const STATES: Readonly<Record<Peer["status"], string>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
+const STATES: Readonly<Record<Peer["status"], ReportedNode["state"]>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
 
 /** Concurrent callers share the same requests to the peers. */
-export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Promise<object> {
+export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Promise<ClusterReport> {
   const { name, address, replica, clock, links, status, pingEveryMs, deadlineMs = DEADLINE_MS } = deps;
   const inFlight = new Map<string, Promise<StatusResult>>();
 
@@ -65,8 +66,8 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
     ]);
     clearTimeout(timer);
     const now = clock.now();
-    const here = { name, address, state: "up", asked: true, status: status(withHistory) };
-    const others = peers.map((member, at) => {
+    const here: ReportedNode = { name, address, state: "up", asked: true, status: status(withHistory) };
+    const others = peers.map((member, at): ReportedNode => {
       const { currentAddress: peer, roundTripMs } = member;
       const state = STATES[member.status];
       const polls = links.sideOf(member.address) === "peer" || (!member.isUp && member.isSpoke);
@@ -85,8 +86,9 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
         ...results[at],
       };
     });
-    const remote = replica.members.relays.remote.map(({ id: _id, hasJoined: _hasJoined, ...member }) => {
-      return { ...member, state: member.via === undefined ? "down" : "up", isSpoke: true, isRemote: true };
+    const remote = replica.members.relays.remote.map(({ id: _id, hasJoined: _hasJoined, why, ...member }): ReportedNode => {
+      const state = member.via === undefined ? "down" : "up";
+      return { ...member, ...(why !== undefined && { why }), state, isSpoke: true, isRemote: true };
     });
     return {
       nowMs: Math.round(now.wallMs),
@@ -99,7 +101,7 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
 
 /** The lag that a peer reports for the node with this name. */
 function lagReportedIn(result: StatusResult, name: string): number {
-  const { peers } = "status" in result ? (result.status as Partial<NodeStatus>) : {};
+  const peers = "status" in result ? result.status.peers : [];
   const listed: readonly (MemberView | null)[] = Array.isArray(peers) ? peers : [];
   return Number(listed.find((peer) => peer?.name === name)?.lagMs) || 0;
 }
@@ -112,7 +114,7 @@ async function requestStatus(request: HttpTransport["request"], to: string, path
     const { status, body } = await request(to, { method: "GET", path });
     const parsed: unknown = JSON.parse(Buffer.from(body).toString("utf8"));
     if (typeof parsed !== "object" || parsed === null) return { why: NO_STATUS };
-    if (status === 200 && "peers" in parsed) return { status: parsed };
+    if (status === 200 && "peers" in parsed) return { status: parsed as NodeReport };
     return { why: "error" in parsed ? `it answered ${status}: ${String(parsed.error).slice(0, WHY_CHARS_MAX)}` : NO_STATUS };
   } catch (error) {
     return { why: error instanceof ConcordError ? error.message : "its answer cannot be read" };
