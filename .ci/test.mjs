@@ -10,7 +10,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism, setPriority, tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { bundleTests, importsOf } from "./bundle.mjs";
@@ -44,6 +44,8 @@ if (isFull && !isRerun && isWhole) beginWholeRun();
 // Node parses these certificates at every start, and the tests only talk to loopback. Installations need them.
 const { NODE_EXTRA_CA_CERTS: certificates, ...env } = process.env;
 env.INSTALL_CA_CERTS = certificates;
+// The tests start thousands of processes, and this saves a quarter of each start.
+env.NODE_COMPILE_CACHE ??= resolve("node_modules/.cache/compiled");
 env.SEED ??= String(isFull ? seedOfVersion() : 1);
 const QUICK = { TEST_TIER: "quick", PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" };
 env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");
