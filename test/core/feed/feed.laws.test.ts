@@ -68,7 +68,8 @@ async function openSides(count: number, storedDeletionsMax = 1_000): Promise<Tes
 /** Resolves with the readers, and the keys that they have wrong in the end. */
 async function playStory(seed: number): Promise<{ readonly resets: number; readonly wrong: string[] }> {
   const prng = new Prng(`story ${seed}`);
-  const sides = await openSides(3, seed % 4 === 0 ? 8 : 1_000);
+  let mayReset = seed % 4 === 0;
+  const sides = await openSides(3, mayReset ? 8 : 1_000);
   const readers = [new Reader(), new Reader(), new Reader()];
   const wire: (readonly [to: number, entry: WireEntry])[] = [];
   const push = (from: number, entry: WireEntry | undefined): void => {
@@ -81,8 +82,10 @@ async function playStory(seed: number): Promise<{ readonly resets: number; reado
     else if (draw < 6) push(at, remove(side, key));
     else if (draw < 13)
       for (const [to, entry] of wire.splice(prng.pick([0, prng.below(wire.length)]), 1)) sides[to]!.store.merge(entry, NO_CONTEXT, NOW_MS);
-    else if (draw === 13) pullToEnd(side.store, sides[(at + 1) % 3]!.store);
-    else if (draw === 14) sides[at] = await side.persist().then(side.reopen);
+    else if (draw === 13) {
+      mayReset ||= side.store.context.isEmpty;
+      pullToEnd(side.store, sides[(at + 1) % 3]!.store);
+    } else if (draw === 14) sides[at] = await side.persist().then(side.reopen);
     else {
       const reader = prng.pick(readers);
       const { position, resets } = reader;
@@ -99,7 +102,7 @@ async function playStory(seed: number): Promise<{ readonly resets: number; reado
     const side = prng.pick(sides);
     wrong.push(...((await reader.read(side)) ? reader.differencesFrom(side) : ["refused"]).map((key) => `${key} in story ${seed}`));
   }
-  return { resets: seed % 4 === 0 ? 0 : readers.reduce((sum, { resets }) => sum + resets, 0), wrong };
+  return { resets: mayReset ? 0 : readers.reduce((sum, { resets }) => sum + resets, 0), wrong };
 }
 
 for (const [declare, stories] of [
@@ -107,7 +110,7 @@ for (const [declare, stories] of [
   [longTest, 500],
 ] as const)
   declare(
-    `in ${stories} stories every reader ends with the values of the stores, and only a tiny list of deletions resets one`,
+    `in ${stories} stories every reader ends with the values of the stores, and only a tiny list of deletions or a first copy resets one`,
     async (t: ExecutionContext) => {
       const outcomes = [];
       for (let seed = 1; seed <= stories; seed++) outcomes.push(await playStory(seed));
