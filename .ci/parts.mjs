@@ -1,6 +1,6 @@
 /**
  * What the full tier remembers between runs in one checkout: how long each part took, and which parts have not passed yet.
- * A part is a step, a file with a process of its own, or a group of quick files.
+ * A part is a file with a process of its own, or a group of quick files.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -35,8 +35,8 @@ export function noteResult(part, isPassed, seconds) {
 }
 
 /** A group is remembered by its files, because a new test file changes all groups. */
-function contentsOf({ name, tests }) {
-  return tests?.map(({ file }) => file) ?? [name];
+function contentsOf({ tests }) {
+  return tests.map(({ file }) => file);
 }
 
 function save() {

@@ -1,5 +1,5 @@
 /**
- * `npm test` runs the quick tier, and `npm run test:full` (--full) all tiers: test/README.md. Both end with "N passed, N failed", where
+ * `npm test` runs the quick tier, and `npm run test:full` (--full) the full one: test/README.md. Both end with "N passed, N failed", where
  * each ava test counts as one, and so does each other step.
  * `npm test -- PATH... [--FLAG...]` runs the test files of any tier whose path starts with a PATH, and passes the flags to ava.
  * `npm test -- --gate PATH...` adds what `npm test` leaves to the gate: the files in gate/ folders, the linter and more seeds.
@@ -9,16 +9,19 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { availableParallelism, setPriority, tmpdir } from "node:os";
+import { availableParallelism, cpus, setPriority, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { stripVTControlCharacters } from "node:util";
 import { bundleTests, importsOf } from "./bundle.mjs";
 import { beginWholeRun, hasBegun, hasPassed, noteResult, secondsOf } from "./parts.mjs";
 import { describe, grouped } from "./tiers.mjs";
 
-/** Tests mostly wait for their nodes. The upper limit leaves each test process a block of ports (test/support/ports.ts). */
+/** The upper limit leaves each test process a block of ports (test/support/ports.ts). */
 const PARTS_MAX = Math.min(2 * availableParallelism() + 1, 7);
+/** A further part of the full tier starts if the cores together were idle for this long within a second. */
+const IDLE_MS = 300;
 const PROGRESS_EVERY_MS = 20_000;
 const REASON_LINES = 60;
 /** For each child process: a step, a file, or a group of quick files. */
@@ -72,12 +75,11 @@ const due = [...namedParts(), ...(isWhole || isGate ? tierParts() : [])].filter(
 const bundles = await bundleTests(due.map(({ tests }) => tests.map(({ file }) => file)));
 const parts = await withoutMissingTools(due.map((part, at) => ({ ...part, bundle: bundles[at] })));
 if (isQuiet) setInterval(showProgress, PROGRESS_EVERY_MS).unref();
-const steps = isWhole || isGate ? tierSteps().filter(isDue) : [];
+const steps = !isFull && (isWhole || isGate) ? tierSteps() : [];
 const { alone = [], files: own = [], groups = [] } = Object.groupBy(parts, kindOf);
-// Steps and groups keep one core busy, and start hardly any processes. So they can use the time that other parts spend waiting.
-const fillers = [...steps, ...groups];
-const { lastFiller } = await runAlone(alone, fillers);
-await Promise.all([lastFiller, runTogether([...own, ...fillers])]);
+// A group keeps one core busy, and starts no processes. So it can use the time that a file of alone/ spends waiting.
+const { lastFiller } = await runAlone(alone, groups);
+await Promise.all([lastFiller, runTogether([...own, ...steps, ...groups])]);
 
 console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
@@ -105,20 +107,18 @@ function namedParts() {
   return described.filter(({ file }) => named.includes(file)).map((test) => ({ name: test.file, tests: [test] }));
 }
 
+/** Of the light files, the full tier runs only the long tests. The gate runs their others. */
 function tierParts() {
-  const chosen = described.filter(({ tier }) => isFull || tier === (isGate ? "gate" : "quick"));
-  const groups = grouped(chosen, isFull ? 10 : 4);
-  return groups.map((tests, at) => ({
+  const isChosen = ({ tier, isLight, hasLongTests }) => (isFull ? !isLight || hasLongTests : tier === (isGate ? "gate" : "quick"));
+  return grouped(described.filter(isChosen), isFull ? 6 : 4).map((tests, at) => ({
     name: tests.length > 1 ? `group ${at + 1}` : tests[0].file,
     tests,
-    more: isFull ? {} : QUICK,
+    more: isFull ? { TEST_TIER: tests[0].isLight ? "long" : "full" } : QUICK,
   }));
 }
 
 /** The parts that are not ava's. Each counts as one test. */
 function tierSteps() {
-  // From 400 seeds on, the simulator also fails if any event of lib/sim/coverage.ts never happened. New seeds belong to the campaigns.
-  if (isFull) return simulations({ "": 500, "--ring": 40, "--zones": 20, "--primary": 60, "--voters": 40 });
   const oxlint = "node_modules/oxlint/bin/oxlint";
   // The lint rules need type information, so the linter also reports type errors, in the sources and the tests.
   if (isGate)
@@ -161,11 +161,25 @@ async function runAlone(all, spare) {
 
 /** Parts that are known to take long start first, or one of them would run by itself at the end. */
 async function runTogether(all) {
-  const queue = all.toSorted((a, b) => secondsOf(b.name) - secondsOf(a.name));
-  const work = async () => {
-    while (queue.length > 0) await run(queue.shift());
-  };
-  await Promise.all(Array.from({ length: PARTS_MAX }, work));
+  const started = [];
+  for (const part of all.toSorted((a, b) => secondsOf(b.name) - secondsOf(a.name))) {
+    await untilRoom();
+    started.push(run(part));
+  }
+  await Promise.all(started);
+}
+
+/**
+ * Some files with processes keep two cores busy, and others mostly wait. Their nodes ping and their clients write for as long as they run,
+ * so on crowded cores a file takes half as much CPU time again.
+ */
+async function untilRoom() {
+  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0);
+  while (running.size >= (isFull ? 2 : PARTS_MAX)) {
+    const before = idleMs();
+    await sleep(1_000);
+    if (running.size < PARTS_MAX && idleMs() - before > IDLE_MS) return;
+  }
 }
 
 function run(part) {

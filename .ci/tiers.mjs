@@ -25,7 +25,8 @@ export function describe(file, modules) {
   const texts = [...reached].map((path) => readFileSync(path, "utf8"));
   const tools = texts.flatMap((text) => [...text.matchAll(/needTool\("([\w-]+)"\)/g)].map(([, tool]) => tool));
   const isLight = (tier === "quick" || tier === "gate") && !hasProcesses;
-  return { file, tier, tools, isLight, isShared: isLight && !texts[0].includes("needs its own process") };
+  const isShared = isLight && !texts[0].includes("needs its own process");
+  return { file, tier, tools, isLight, isShared, hasLongTests: reached.has("test/support/long.ts") };
 }
 
 /**

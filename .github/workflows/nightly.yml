@@ -12,6 +12,9 @@ jobs:
   full:
     runs-on: ubuntu-latest
     timeout-minutes: 180
+    env:
+      SEED: ${{ github.run_number }}0000
+      PROPERTY_RUNS: 1
     # The tests install Debian's packages, and make network namespaces.
     container:
       image: node:26-bookworm
@@ -20,9 +23,9 @@ jobs:
       - uses: actions/checkout@v7
       - uses: mamba-org/setup-micromamba@v3
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: npm test
+      - run: npm test -- --gate
       - run: npm run test:full
-        env:
-          SEED: ${{ github.run_number }}0000
 
   model:
     uses: ./.github/workflows/model.yml

@@ -14,6 +14,8 @@ declare const testFile: string | undefined;
 const sums = new Map<string, { readonly seconds: number; readonly cpu: number }>();
 
 function test(title: string, run: Run): void {
+  // The full tier does not repeat what the gate runs in this file (long.ts).
+  if (process.env["TEST_TIER"] === "long" && !("isLong" in run)) return;
   const file = typeof testFile === "string" ? testFile : ava.meta.file.replace(/^.*\/dist\/(.*)\.js$/, "$1.ts");
   const isShared = !ava.meta.file.endsWith(file.replace(/\.ts$/, ".js"));
   // A test that computes would starve the timers of others.

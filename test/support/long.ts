@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from "ava";
 
 export function longTest(title: string, run: (t: ExecutionContext) => void | Promise<void>): void {
-  if (process.env["TEST_TIER"] !== "quick") test.serial(title, run);
+  if (process.env["TEST_TIER"] !== "quick") test.serial(title, Object.assign(run, { isLong: true }));
 }
 
 /** For a test with several cases, of which the quick tier keeps some. */

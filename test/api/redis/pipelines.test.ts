@@ -4,6 +4,7 @@ import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import * as fc from "fast-check";
+import { INBOX_MAX } from "../../../lib/cluster/node/node.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { longTest } from "../../support/long.ts";
 import { holds } from "../../support/property.ts";
@@ -28,7 +29,7 @@ async function startOnSlowDisk(t: ExecutionContext, syncMs: number) {
 }
 
 async function checkFlood(t: ExecutionContext, { port }: { readonly port: number }): Promise<void> {
-  const clients = await Promise.all(times(40, () => connectLines(t, port)));
+  const clients = await Promise.all(times(Math.ceil(INBOX_MAX / 1_000) + 3, () => connectLines(t, port)));
   const replies = await Promise.all(clients.map((send, client) => Promise.all(times(1_000, () => send(`HINCRBY k${client} f 1`)))));
   t.is(
     replies.flat().find((reply, at) => reply !== `:${(at % 1_000) + 1}`),

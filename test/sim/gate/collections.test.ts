@@ -1,4 +1,4 @@
-/** Seeds that play collections, which the few hundred seeds of `npm run test:full` do not reach. */
+/** Seeds that play collections, which the lowest seeds do not reach. */
 import test from "ava";
 import { hasExpiringCollections } from "../../../lib/sim/checks/expiring-collections.ts";
 import { hasStreamRecords } from "../../../lib/sim/checks/stream-records.ts";

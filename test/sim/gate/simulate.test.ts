@@ -33,7 +33,7 @@ test("different seeds give different plans", (t) => {
   t.is(plans.size, 50);
 });
 
-// Which rare events a small sample reaches is luck. The 500 seeds of `npm run test:full` fail unless they reach every event.
+// Which rare events a small sample reaches is luck. A campaign of 400 seeds or more fails unless it reaches every event.
 longTest("a sample of seeds passes all checks, and a campaign adds up the coverage of its seeds", async (t) => {
   const { seeds, failed, coverage, rounds } = await runSeeds({ from: 500, count: 5 });
   t.deepEqual(failed, []);
