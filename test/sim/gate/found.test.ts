@@ -237,7 +237,7 @@ longTest("an emptied voter copies nothing from a voter that has lost its record"
 });
 
 longTest("the voters merge when one is being replaced while another has been released for lack of space", async (t) => {
-  const { failure, shares } = await simulate(generatePlan(2_100_000_000_248, { primary: "voters" }));
+  const { failure, shares } = await simulate({ ...generatePlan(2_100_000_000_248, { primary: "voters" }), seed: 10 });
   t.is(failure, undefined);
   t.true(...someOf(shares.counts, ([check, verdict]) => check === "torn-state" && verdict === "majority-lost"));
 });
@@ -394,7 +394,8 @@ longTest("a primary whose disk is full applies its clients' writes in order", as
 });
 
 longTest("a lock may end early if its primary fails before the followers have heard of its step back to the clocks", async (t) => {
-  const { failure, transcript } = await simulate(generatePlan(2_029_210_223, { primary: "voters" }), { transcript: true });
+  const plan = { ...generatePlan(2_029_210_223, { primary: "voters" }), stopsInOrder: false };
+  const { failure, transcript } = await simulate(plan, { transcript: true });
   t.is(failure, undefined);
   const aheadMs = transcript.flatMap((line) => /granted, at a time that is (\d+) ms ahead/.exec(line)?.[1] ?? []).map(Number);
   t.regex(aheadMs.map((ms) => (ms > 60_000 ? "ahead" : "right")).join(), /ahead,right,ahead/, "the seed still plays this situation");
