@@ -394,7 +394,7 @@ longTest("a primary whose disk is full applies its clients' writes in order", as
 });
 
 longTest("a lock may end early if its primary fails before the followers have heard of its step back to the clocks", async (t) => {
-  const plan = { ...generatePlan(2_029_210_223, { primary: "voters" }), stopsInOrder: false };
+  const { stopsInOrder: _stopsInOrder, ...plan } = generatePlan(2_029_210_223, { primary: "voters" });
   const { failure, transcript } = await simulate(plan, { transcript: true });
   t.is(failure, undefined);
   const aheadMs = transcript.flatMap((line) => /granted, at a time that is (\d+) ms ahead/.exec(line)?.[1] ?? []).map(Number);

@@ -146,7 +146,7 @@ test("a peer that does not respond blocks nothing, and gets no second request me
   const member = { address: "http://peer", route: "http://peer", name: "p", isUp: true, status: "alive", lagMs: () => 7 };
   const getCluster = createCluster({
     pingEveryMs: 1_000,
-    ...{ name: "n", address: "http://n", deadlineMs: 1, status: () => ({}), conflicts: async () => undefined },
+    ...{ name: "n", address: "http://n", deadlineMs: 1, status: () => ({}) as never, conflicts: async () => undefined },
     replica: { membership: { peers: () => [member] }, members: { relays: { remote: [] } } } as never,
     clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
     factsOf: () => ({ sinceMs: 1 }),
@@ -167,7 +167,7 @@ test("a peer's error is reported in place of its status", async (t) => {
     const member = { address: "http://peer", route: "http://peer", name: "p", isUp: true, status: "alive", lagMs: () => 0 };
     const getCluster = createCluster({
       pingEveryMs: 1_000,
-      ...{ name: "n", address: "http://n", status: () => ({}), conflicts: async () => undefined },
+      ...{ name: "n", address: "http://n", status: () => ({}) as never, conflicts: async () => undefined },
       replica: { membership: { peers: () => [member] }, members: { relays: { remote: [] } } } as never,
       clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
       factsOf: () => ({ sinceMs: 1 }),
