@@ -3,7 +3,8 @@
  * already on its way, and could deliver a part of a transaction ahead of its push.
  *
  * While writes flow, a ping carries its sender's context. If everything in it has arrived by the next ping, nothing was lost. The pings of
- * a ring have no room for the contexts of its partitions. There, a lost push shows as a gap in the receiver's own context.
+ * a ring have no room for the contexts of its partitions. There, a lost push shows as a gap in the receiver's own context. A
+ * writer's last push leaves none, so that writer asks for the repair (../ring/repairs.ts).
  */
 import type { Context } from "../../core/data/context.ts";
 import type { Incarnation } from "../../core/data/dot.ts";

@@ -74,7 +74,10 @@ export class Repairs {
       copy.differsSinceMs.delete(address);
       const isEqual = theirs.tag === copy.fingerprint;
       copy.onCompared(member, isEqual, now);
-      if (isEqual || (!isFirst && copy.keepsUp(address, now))) copy.keptUpMs.set(address, monotonicMs);
+      const keepsUp = !isEqual && !isFirst && copy.keepsUp(address, now);
+      if (isEqual || keepsUp) copy.keptUpMs.set(address, monotonicMs);
+      // If this node's last writes were not pushed, no later push shows the gap, and the busy peer would postpone its repair.
+      if (keepsUp && copy.pusher.hasLost(address, -Infinity)) copy.pusher.announceGaps(now);
       member.keptUpMs = Math.min(member.keptUpMs, copy.keptUpMs.get(address) ?? -Infinity);
       if (isEqual) copy.puller.onEqual(address);
       else {

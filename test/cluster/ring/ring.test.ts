@@ -85,6 +85,27 @@ test("a comparison and a repair cover all shared partitions, one at a time, and 
   t.regex(cluster.lines("n1 reports repair from")[before]!, /joined, \d+ requests, 20 entries/);
 });
 
+test("a holder's last write, whose push was lost, is repaired while the other holder keeps writing", async (t) => {
+  const cluster = await settled(2, { partitions: 1 });
+  const { network, world } = cluster;
+  const send = network.send.bind(network);
+  let losesPushes = true;
+  network.send = (from, to, message) => {
+    const isPush = message.kind === "bundle" && message.parts.some((part) => part.message?.kind === "push");
+    if (!(losesPushes && from === "n1" && isPush)) send(from, to, message);
+  };
+  const keepWriting = async (ms: number): Promise<void> => {
+    for (const endMs = world.events.nowMs + ms; world.events.nowMs < endMs;) await cluster.write(["busy"], "put", "n2");
+  };
+  await keepWriting(1_000);
+  await cluster.write(["last"]);
+  await keepWriting(15_000);
+  t.is(cluster.countAt("n2"), 1);
+  losesPushes = false;
+  await keepWriting(30_000);
+  t.is(cluster.countAt("n2"), 2);
+});
+
 test("one scrub finds the damage in all partitions, and the holders restore it", async (t) => {
   const cluster = await settled(2);
   await cluster.write(keys(20));

@@ -42,7 +42,13 @@ async function moreJobs(accounts: readonly Account[]): Promise<void> {
 }
 
 /** Runs the steps under load, and asserts that no job is lost. Resolves with the jobs that were received twice. */
-async function play(t: ExecutionContext, accounts: readonly Account[], count: number, step: (at: number) => Promise<void>) {
+async function play(
+  t: ExecutionContext,
+  accounts: readonly Account[],
+  count: number,
+  step: (at: number) => Promise<void>,
+  mayBeLate = false,
+) {
   await moreJobs(accounts);
   for (let at = 0; at < count; at++) {
     await step(at);
@@ -51,9 +57,10 @@ async function play(t: ExecutionContext, accounts: readonly Account[], count: nu
   const lastJobs = accounts.map(({ acknowledged }) => acknowledged.at(-1)!);
   const haveReceived = () => accounts.every(({ received }, at) => received.at(-1)! > lastJobs[at]! + OVERTAKEN_MAX);
   await waitFor("the last jobs", haveReceived, logsOf(accounts));
+  const lost = () => accounts.flatMap((one, at) => one.lost.filter((job) => job <= lastJobs[at]!).map((job) => `${one.name}: ${job}`));
+  if (mayBeLate) await waitFor(`the late jobs ${lost().join()}`, () => lost().length === 0, logsOf(accounts));
   for (const { name, acknowledged, lines } of accounts) t.log(`${name}: ${acknowledged.length} jobs`, ...new Set(lines));
-  const lost = accounts.flatMap((one, at) => one.lost.filter((job) => job <= lastJobs[at]!).map((job) => `${one.name}: ${job}`));
-  t.deepEqual(lost, []);
+  t.deepEqual(lost(), []);
   return accounts.flatMap(({ name, doubled }) => doubled.map((job) => `${name}: ${job}`));
 }
 
@@ -90,7 +97,7 @@ test.serial("stops of followers lose and double no job of their own clients", as
   t.deepEqual(doubled, []);
 });
 
-// Two holders can pop the same job meanwhile, as ring.md says.
+// Two holders can pop the same job meanwhile, and a job can wait for a repair, as ring.md says.
 test.serial("stops of a ring's nodes lose no job", async (t) => {
   const { nodes } = await startProcessCluster(t, { count: 3, flags: ["--copies=2", "--partitions=8", "--primary"] });
   const statusOf = async ({ url }: NodeProcess) => (await send(url, "GET", "/status")).json;
@@ -98,6 +105,6 @@ test.serial("stops of a ring's nodes lose no job", async (t) => {
   const ports = nodes.map(({ port }) => port);
   await withTeardown(async (clients) => {
     const accounts = [...(await startClientsAtEachNode(clients, ports)), ...(await startClusterClients(clients, ports))];
-    await play(t, accounts, 12, (at) => restart(nodes[at % nodes.length]!));
+    await play(t, accounts, 12, (at) => restart(nodes[at % nodes.length]!), true);
   });
 });
