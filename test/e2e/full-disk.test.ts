@@ -109,7 +109,8 @@ testWithSmallDisk("two full nodes that refuse each other's writes recover when t
   };
   t.deepEqual(await Promise.all(nodes.map(fill)), [507, 507]);
   for (const node of nodes) await waitFor(`${node.name} to be empty`, async () => (await node.status())?.keys === 0, { nodes });
-  for (const node of nodes) t.true(...compared(await put(node, "large", LARGE_BYTES), "<", 300));
+  // The count leaves out expired keys at once, but their space returns only when they are removed.
+  for (const node of nodes) await waitFor(`room on ${node.name}`, async () => (await put(node, "large", LARGE_BYTES)) < 300, { nodes });
 });
 
 for (const fill of ["until 507", "a little"] as const)

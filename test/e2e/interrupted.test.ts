@@ -28,8 +28,8 @@ const CALLS = ["mkdir,?mkdirat", "fsync", "link,?linkat", "rename,?renameat,?ren
   (one) => `?${one}`,
 );
 
-/** strace counts the calls of each thread, so all must come from one. */
-const env = { ...plainEnvironment(), UV_THREADPOOL_SIZE: "1" };
+/** strace counts the calls of each thread, so all must come from one. It would also see the files of Node's compile cache. */
+const env = { ...plainEnvironment(), UV_THREADPOOL_SIZE: "1", NODE_DISABLE_COMPILE_CACHE: "1" };
 
 const killAt = (calls: string, when: number): string[] => ["-e", `trace=${calls}`, "-e", `inject=${calls}:signal=KILL:when=${when}`];
 

@@ -7,6 +7,7 @@ import { Redis } from "ioredis";
 import { forget } from "../../cmd/commands/members.ts";
 import { featuresOf, formatOf } from "../../lib/storage/folder.ts";
 import { runCommand } from "../cmd/terminal.ts";
+import { send } from "../support/http.ts";
 import { allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
@@ -46,6 +47,8 @@ for (const { version, fate } of CASES)
     for (const client of redis) await client.incrby("views", 100);
     await a.set("order", "new");
     await sameHash(nodes);
+    // A node that has started empty may still wait for node3's data, until a ping shows that it has it all.
+    for (const { url } of nodes) await waitFor("readiness", async () => (await send(url, "GET", "/readyz")).status === 200, { nodes });
     const { token } = (await nodes[0]!.client.store.read("order"))!;
     await nodes[2]!.end("SIGKILL");
     if (version === "0.13.0") t.is(await formatOf(nodes[0]!.options.folder!), 15);

@@ -115,7 +115,8 @@ test("the examples work as written", async (t) => {
   const examples = Object.values(document.paths).flatMap((methods) => Object.values(methods).map((route) => route["x-example"]));
   await send(url, "PUT", "/v1/kv/hello", { body: "1" });
   // Skip the examples that need the built client, a peer, a primary or partitions.
-  for (const example of examples.filter((line) => !/\/client\.|\/repair|name=node3|\/join|\/may-stop|\/primary|\/v1\/ring/.test(line))) {
+  const needsMore = /\/client\.|\/repair|\/synced|name=node3|\/join|\/may-stop|\/primary|\/v1\/ring/;
+  for (const example of examples.filter((line) => !needsMore.test(line))) {
     const seconds = example.includes("curl -N") ? 1 : 60;
     const quiet = `curl -s -m ${seconds} -o /dev/null -w '%{http_code}' `;
     const line = example.replaceAll("localhost:8001", `localhost:${port}`).replace("curl ", quiet);
