@@ -135,7 +135,8 @@ export class FullCopy implements Placement {
       case "forget":
         return this.#node.pings.forget(input.id, input.address, now);
       case "leave":
-        return input.withoutProof === true ? this.#node.pings.leave(now) : this.#leave.begin(input.timeoutMs ?? LEAVE_TIMEOUT_MS, now);
+        if (input.withoutProof === true) return this.#node.pings.leave(now);
+        return [...copy.reviewLosses(), ...this.#leave.begin(input.timeoutMs ?? LEAVE_TIMEOUT_MS, now)];
       case "continue": {
         const outputs = copy.onContinue(now);
         return [...outputs, ...this.#leave.announceReceipt(outputs, now)];
@@ -165,7 +166,7 @@ export class FullCopy implements Placement {
 
   onTick(now: Now): Output[] {
     const { copy } = this;
-    const outputs = [...this.#leave.onTick(now), ...copy.onTick(now), ...copy.scrubSlice(now), ...copy.scrubber.onTick()];
+    const outputs = [...this.#leave.onTick(now), ...copy.onTick(now), ...copy.scrubSlice(now), ...copy.reviewLosses()];
     // The pings of this tick must be sent even if one of these finds a damaged record.
     for (const work of [() => copy.reads.onTick(now), () => copy.sweep(now)]) outputs.push(...copy.catchDamage(now, work));
     return outputs;

@@ -92,10 +92,11 @@ export class Moves {
     if (!copy.isFrozen) {
       const areReady = table.holders[partition]!.every((id) => live.some((peer) => peer.id === id && this.#holdsReady(peer, partition)));
       if (!areReady && state !== "closed" && !isUnused) return [];
+      const reviewed = copies.run(copy, now, () => copy.reviewLosses());
       copy.freeze.begin();
       copies.revision++;
       if (state === "ready") copies.setState(copy, "closed");
-      return copies.run(copy, now, () => copy.puller.pause(now));
+      return [...reviewed, ...copies.run(copy, now, () => copy.puller.pause(now))];
     }
     const isHandedOff = isUnused || this.awaitedHolders(copy, table, live).length === 0;
     // Requests that still wait for a quorum get their reply first.

@@ -125,7 +125,7 @@ export class Ring implements Placement {
     const isPaceNews = pace.onTick();
     if (isPaceNews || this.table === undefined) announcer.renew();
     return [
-      ...copies.runEach(now, (copy) => [...copy.onTick(now), ...copy.scrubber.onTick()]),
+      ...copies.runEach(now, (copy) => [...copy.onTick(now), ...copy.reviewLosses()]),
       ...copies.runEach(now, (copy) => copy.reads.onTick(now)),
       ...scrubs.step(now),
       ...this.#reports.pingAbsent(now),

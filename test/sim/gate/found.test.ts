@@ -408,3 +408,10 @@ longTest("reports from before a leap of hours confirm no time", async (t) => {
 longTest("reports from before a leap of minutes confirm no time that is over a minute from the clocks", async (t) => {
   t.is((await simulate(generatePlan(2_029_410_283, { primary: "voters" }))).failure, undefined);
 });
+
+test.serial("a copy issues its notice for a lost value before it closes, and none afterwards", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(2_043_000_133, { ring: "zones" }), { transcript: true });
+  t.is(failure, undefined);
+  const situation = /([\d.]+) n4 reports lost-deleted .*\n(?:.*\n)?\s*\1 n4 reports ring-copy 0 closed/;
+  t.regex(transcript.join("\n"), situation, "the seed still plays this situation");
+});
