@@ -68,7 +68,11 @@ export class MoveChecks {
     const startedMs = this.#world.events.nowMs;
     const { peers } = this.#world.plan.nodes.find(({ name }) => name === node)!;
     const established = peers.map(machineAt).find((peer) => peer !== node && this.#world.disks.get(peer)?.get(TABLE) !== undefined);
-    for (const { partition } of ring.copies) if (stores.stateOf(partition) === "filling") this.#beginFilling(node, partition);
+    for (const { partition, store } of ring.copies) {
+      if (stores.stateOf(partition) === "filling") this.#beginFilling(node, partition);
+      // A restored folder can bring back a copy that was dropped before the filling began.
+      else this.#addSource(node, partition, store.context);
+    }
     if (stores.isDropping) this.#world.coverage.count("restart-dropping");
     // A crash may keep a table with the new id, but not the id. No node has it then.
     const renewed = this.#renewed.get(node);

@@ -415,3 +415,11 @@ test.serial("a copy issues its notice for a lost value before it closes, and non
   const situation = /([\d.]+) n4 reports lost-deleted .*\n(?:.*\n)?\s*\1 n4 reports ring-copy 0 closed/;
   t.regex(transcript.join("\n"), situation, "the seed still plays this situation");
 });
+
+test.serial("a copy may be filled from a restored folder, after all other copies are gone", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(2_044_000_366, { ring: true }), { transcript: true });
+  t.is(failure, undefined);
+  const situation =
+    /n4 reports ring-copy 1 dropping.*n3 reports ring-copy 1 filling.*n4 starts.*n4 → n3 partition 1: repair-answer with k/s;
+  t.regex(transcript.join("\n"), situation, "the seed still plays this situation");
+});
