@@ -410,16 +410,22 @@ longTest("reports from before a leap of minutes confirm no time that is over a m
 });
 
 test.serial("a copy issues its notice for a lost value before it closes, and none afterwards", async (t) => {
-  const { failure, transcript } = await simulate(generatePlan(2_043_000_133, { ring: "zones" }), { transcript: true });
+  const { failure, transcript } = await simulate(generatePlan(2_043_000_133, { ring: "zones", readers: "some" }), { transcript: true });
   t.is(failure, undefined);
   const situation = /([\d.]+) n4 reports lost-deleted .*\n(?:.*\n)?\s*\1 n4 reports ring-copy 0 closed/;
   t.regex(transcript.join("\n"), situation, "the seed still plays this situation");
 });
 
 test.serial("a copy may be filled from a restored folder, after all other copies are gone", async (t) => {
-  const { failure, transcript } = await simulate(generatePlan(2_044_000_366, { ring: true }), { transcript: true });
+  const { failure, transcript } = await simulate(generatePlan(2_044_000_366, { ring: true, readers: "some" }), { transcript: true });
   t.is(failure, undefined);
   const situation =
     /n4 reports ring-copy 1 dropping.*n3 reports ring-copy 1 filling.*n4 starts.*n4 → n3 partition 1: repair-answer with k/s;
   t.regex(transcript.join("\n"), situation, "the seed still plays this situation");
+});
+
+test.serial("the token of a touch names its value, even if that has expired at once", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(2_045_000_114, { ring: true, readers: "some" }), { transcript: true });
+  t.is(failure, undefined);
+  t.true(...someOf(transcript, (line) => line.includes("n1 writes k1 as n1.2:34, having seen n1.2:25 n1.2:26")));
 });
