@@ -172,7 +172,8 @@ export class Failures {
     const beganMs = events.nowMs;
     events.after(limitMs, () => {
       // The role goes only to a follower that keeps up, and behind a tiny push queue none may.
-      const lags = how === "hand-over" && (pushesDroppedMs.get(`${primary.name} ${successor.name}`) ?? -1) >= beganMs;
+      const isBehind = (name: string) => name === primary.name || (pushesDroppedMs.get(`${primary.name} ${name}`) ?? -1) >= beganMs;
+      const lags = how === "hand-over" ? isBehind(successor.name) : how === "fill-disk" && this.#machines.keys().every(isBehind);
       const isLate = this.#changes === changes;
       if (shares.judges("slow-takeover", isLate && lags ? "successor-lags" : undefined) && isLate)
         this.#world.fail("slow-takeover", `no new primary ${limitMs} ms after ${how}`);

@@ -429,3 +429,9 @@ test.serial("the token of a touch names its value, even if that has expired at o
   t.is(failure, undefined);
   t.true(...someOf(transcript, (line) => line.includes("n1 writes k1 as n1.2:34, having seen n1.2:25 n1.2:26")));
 });
+
+longTest("a primary whose disk is nearly full goes on while no follower keeps up", async (t) => {
+  const { failure, shares } = await simulate(generatePlan(2_047_000_125, { primary: "voters", readers: "some" }));
+  t.is(failure, undefined);
+  t.true(...someOf(shares.counts, ([check, verdict]) => check === "slow-takeover" && verdict === "successor-lags"));
+});
