@@ -11,6 +11,9 @@ const FIRST_PING_MS = 1_000;
 /** Number of sequential frames that two nodes need to meet, with a margin for batching. */
 const FRAMES = 12;
 
+/** On either side, a pong can wait for a running sync, and then for the five that a new record of the voters takes. */
+const SYNCS = 12;
+
 /**
  * The machines that this node considers up, including those that reach it by reverse poll. `answered`: only those that answered the last
  * ping.
@@ -26,10 +29,11 @@ function upAt({ running }: Machine, answered = false): string[] {
 
 /** Until the first fault, nodes must meet before the next ping round, whatever order they started in. */
 export function expectMeeting(world: World, machines: readonly Machine[]): void {
-  const { nodes, faults, settings } = world.plan;
+  const { nodes, faults, settings, primary } = world.plan;
   const allListPeers = nodes.every(({ peers }) => new Set(peers.map(machineAt)).size >= nodes.length - 1);
   const startedMs = Math.max(...nodes.map(({ startMs }) => startMs));
-  const dueMs = startedMs + 2 * FIRST_PING_MS + FRAMES * (settings.linkMs + Math.max(0, settings.gatherMs));
+  const syncsMs = SYNCS * (primary?.limits?.syncMs ?? 0);
+  const dueMs = startedMs + 2 * FIRST_PING_MS + syncsMs + FRAMES * (settings.linkMs + Math.max(0, settings.gatherMs));
   if (startedMs === 0 || faults.some(({ atMs }) => atMs <= dueMs) || !allListPeers) return;
   world.events.at(dueMs, () => {
     // The kill of a voter in the middle of its catch-up is a fault that no plan lists.

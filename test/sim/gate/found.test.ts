@@ -435,3 +435,9 @@ longTest("a primary whose disk is nearly full goes on while no follower keeps up
   t.is(failure, undefined);
   t.true(...someOf(shares.counts, ([check, verdict]) => check === "slow-takeover" && verdict === "successor-lags"));
 });
+
+longTest("voters on slow disks meet within a few syncs", async (t) => {
+  const plan = generatePlan(2_047_005_104, { primary: "voters", readers: "some" });
+  t.true(...compared(plan.primary!.limits!.syncMs!, ">", 1_000));
+  t.is((await simulate(plan)).failure, undefined);
+});
